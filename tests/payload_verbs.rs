@@ -47,7 +47,11 @@ async fn all_kinds_that_are_served_are_known(client: &kube::Client) {
                 let known = builtin.get(&resource.group, &resource.version, &resource.kind);
                 let kind =
                     Kind { resource: resource.clone(), namespaced: capabilities.scope == Scope::Namespaced };
-                assert_eq!(known, Some(&kind), "crates/payload/src/builtin.rs lacks it, or has it otherwise");
+                assert_eq!(
+                    known,
+                    Some(&kind),
+                    "crates/payload/src/model/builtin.rs lacks it, or has it otherwise"
+                );
                 served += 1;
             }
         }

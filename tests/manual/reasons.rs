@@ -12,7 +12,7 @@ use crate::page::Page;
 use crate::tree;
 
 /// Files of other crates that hand reasons to the controller.
-const ALSO: [&str; 1] = ["crates/payload/src/would_run.rs"];
+const ALSO: [&str; 1] = ["crates/payload/src/preflight/hindrance.rs"];
 /// How the names of files end that hold only tests, Events, stored states, or objects of Kubernetes.
 const OTHER_FILES: [&str; 6] = [
     "tests.rs",

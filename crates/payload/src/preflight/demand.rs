@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Severity, items, text};
-use crate::object::ObjectId;
-use crate::quantity::quantity;
-use crate::references::{pod_template, pods_of};
-use crate::serving::threshold::Threshold;
+use crate::model::json::{items, text};
+use crate::model::object::ObjectId;
+use crate::model::pod_template::{pod_template, pods_of};
+use crate::model::quantity::quantity;
+use crate::plan::threshold::Threshold;
+use crate::preflight::obstacle::Severity;
 
 /// Absorbs rounding: ten times 100m must fit into one CPU.
 pub(super) const EPSILON: f64 = 1e-6;

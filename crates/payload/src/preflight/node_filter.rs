@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::demand::Demand;
-use super::{condition, items, text};
+use crate::model::json::{condition, items, text};
 
 /// Why the node would not take these pods; `None` if it would.
 pub(super) fn rejection(node: &Value, demand: &Demand) -> Option<String> {

@@ -10,12 +10,13 @@ use serde_json::Value;
 
 use super::demand::Demand;
 use super::placement::{self, Node};
-use super::{Check, Obstacle, Severity, is_finished, items, text};
-use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::object::GroupKind;
-use crate::observer::Verb;
-use crate::would_run::Hindrance;
+use crate::client::cluster::Cluster;
+use crate::model::error::ApiError;
+use crate::model::json::{is_finished, items, text};
+use crate::model::object::GroupKind;
+use crate::model::observer::Verb;
+use crate::preflight::hindrance::Hindrance;
+use crate::preflight::obstacle::{Check, Obstacle, Severity};
 
 /// Objects per page: a large cluster has thousands of pods.
 const PAGE: u32 = 250;

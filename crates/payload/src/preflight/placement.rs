@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::demand::{Demand, EPSILON, Resources, Scale};
 use super::node_filter::{is_selected, rejection};
-use super::{Check, Obstacle, Severity};
+use crate::preflight::obstacle::{Check, Obstacle, Severity};
 
 /// Different causes in one message.
 const MAX_CAUSES: usize = 3;

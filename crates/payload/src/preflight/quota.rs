@@ -7,12 +7,14 @@ use serde_json::Value;
 use super::demand::{Demand, EPSILON, Resources, Scale, format_amount};
 use super::node_filter::satisfies;
 use super::nodes::permitted;
-use super::{Check, Obstacle, Severity, items, text};
-use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::object::ObjectId;
-use crate::plan::{Plan, PlannedObject};
-use crate::quantity::quantity;
+use crate::client::cluster::Cluster;
+use crate::model::error::ApiError;
+use crate::model::json::{items, text};
+use crate::model::object::ObjectId;
+use crate::model::quantity::quantity;
+use crate::plan::Plan;
+use crate::plan::object::PlannedObject;
+use crate::preflight::obstacle::{Check, Obstacle, Severity};
 
 /// What the payload adds to one namespace.
 pub(super) struct Additions<'a> {

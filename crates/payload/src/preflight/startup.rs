@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::nodes::permitted;
-use super::{Check, Obstacle, items};
-use crate::cluster::Cluster;
-use crate::error::ApiError;
+use crate::client::cluster::Cluster;
+use crate::model::error::ApiError;
+use crate::model::json::items;
+use crate::model::pod_template::pod_template;
 use crate::plan::Plan;
-use crate::references::pod_template;
+use crate::preflight::obstacle::{Check, Obstacle};
 
 impl Plan {
     /// The longest start that a workload declares with its probes and `minReadySeconds`.

@@ -7,12 +7,13 @@ use serde_json::Value;
 
 use super::node_filter::{has_taint, is_down};
 use super::nodes::permitted;
-use super::{Check, Obstacle, Severity, condition, is_finished, items, text};
-use crate::cluster::Cluster;
-use crate::error::ApiError;
-use crate::inventory::Inventory;
-use crate::object::ObjectId;
-use crate::plan::Owner;
+use crate::client::cluster::Cluster;
+use crate::inventory::entries::Inventory;
+use crate::model::error::ApiError;
+use crate::model::json::{condition, is_finished, items, text};
+use crate::model::object::ObjectId;
+use crate::model::owner::Owner;
+use crate::preflight::obstacle::{Check, Obstacle, Severity};
 
 /// With this taint Kubernetes deletes a node's terminating pods without its kubelet.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";

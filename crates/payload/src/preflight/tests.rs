@@ -1,13 +1,13 @@
 use serde_json::{Value, json};
 
-use super::Severity::{self, Degraded, Fatal, Warning};
 use super::demand::Demand;
 use super::placement::{Node, obstacles};
 use super::quota::Additions;
 use super::startup::probe_seconds;
 use super::stranded::has_lost_its_node;
-use crate::object::ObjectId;
-use crate::serving::threshold::Threshold;
+use crate::model::object::ObjectId;
+use crate::plan::threshold::Threshold;
+use crate::preflight::obstacle::Severity::{self, Degraded, Fatal, Warning};
 
 fn workload(kind: &str, replicas: u64, spec: &Value) -> Demand {
     let group = if kind == "Job" { "batch" } else { "apps" };

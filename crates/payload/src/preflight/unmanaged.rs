@@ -4,14 +4,17 @@
 use serde_json::Value;
 
 use super::nodes::permitted;
-use super::{Check, Obstacle, condition, is_finished};
-use crate::below::Parent;
-use crate::cluster::{Cluster, side_by_side};
-use crate::error::ApiError;
-use crate::ownership::was_put_back;
-use crate::plan::{Plan, PlannedObject, Stage, owns_the_unknown};
-use crate::references::runs_something;
-use crate::stay::stays;
+use crate::client::cluster::{Cluster, concurrently};
+use crate::client::ownership::was_put_back;
+use crate::dependents::running::Parent;
+use crate::model::error::ApiError;
+use crate::model::json::{condition, is_finished};
+use crate::model::pod_template::runs_something;
+use crate::model::stage::{Stage, is_custom_resource};
+use crate::plan::Plan;
+use crate::plan::object::PlannedObject;
+use crate::plan::retention::retention;
+use crate::preflight::obstacle::{Check, Obstacle};
 
 impl Cluster {
     /// Finds the unmanaged copies of the plan's workloads, and of its custom resources that have pods.
@@ -23,7 +26,7 @@ impl Cluster {
         let checks: Vec<_> =
             plan.objects().iter().map(|object| self.unmanaged_copy(object, &label)).collect();
         let mut found: Vec<_> =
-            side_by_side(checks).await.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
+            concurrently(checks).await.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
         found.sort_by(|a, b| a.cause.cmp(&b.cause));
         Ok(found)
     }
@@ -35,9 +38,9 @@ impl Cluster {
     ) -> Result<Option<Obstacle>, ApiError> {
         let (id, kind) = (&object.id, object.id.group_kind());
         let is_workload = Stage::of(&kind) == Stage::Workload;
-        let may_run = is_workload || (owns_the_unknown(&kind) && !id.namespace.is_empty());
+        let may_run = is_workload || (is_custom_resource(&kind) && !id.namespace.is_empty());
         // A retained workload is meant to run in several clusters.
-        if !may_run || stays(&kind, &object.annotations()).is_some() {
+        if !may_run || retention(&kind, &object.annotations()).is_some() {
             return Ok(None);
         }
         let Some(live) = permitted(self.read(object).await)?.flatten() else { return Ok(None) };

@@ -1,0 +1,104 @@
+//! Fields that the payload names and somebody else sets by design. They stay as they are in the cluster: to write them
+//! back would be a fight that nobody wins.
+
+use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use kube::api::{DynamicObject, ListParams};
+use serde_json::Value;
+
+use crate::client::cluster::Cluster;
+use crate::model::observer::Verb;
+use crate::model::quantity::quantity;
+use crate::plan::Plan;
+use crate::plan::object::PlannedObject;
+
+/// Puts what the cluster has into the object that is about to be written, where that is its business. Returns whether it
+/// changed anything: the write is then good for the version that was looked at only.
+/// `scaled`: an autoscaler decides how many replicas there are.
+pub(crate) fn ignore_fields(
+    object: &PlannedObject,
+    live: &DynamicObject,
+    body: &mut Value,
+    scaled: bool,
+) -> bool {
+    let replicas = live.data.pointer("/spec/replicas");
+    let mut fields = vec![("/spec/replicas", replicas.filter(|_| scaled))];
+    if object.id.kind == "PersistentVolumeClaim" {
+        // A claim can only grow.
+        let place = "/spec/resources/requests/storage";
+        fields.push((place, live.data.pointer(place).filter(|live| is_larger(live, body.pointer(place)))));
+    }
+    let mut ignored = false;
+    for (place, live) in fields {
+        if let (Some(live), Some(field)) = (live, body.pointer_mut(place))
+            && field != live
+        {
+            *field = live.clone();
+            ignored = true;
+        }
+    }
+    ignore_ca_bundles(&live.data, body) || ignored
+}
+
+impl Cluster {
+    /// Whether an autoscaler decides how many replicas an object has: one of the payload, or one that somebody made beside
+    /// it. That is looked for only where one has written, as its traces outlive it.
+    pub(crate) async fn is_scaled(&self, plan: &Plan, object: &PlannedObject, live: &DynamicObject) -> bool {
+        let wrote = |entry: &ManagedFieldsEntry| entry.subresource.as_deref() == Some("scale");
+        if plan.autoscales(&object.id) {
+            return true;
+        }
+        if !live.metadata.managed_fields.iter().flatten().any(wrote) {
+            return false;
+        }
+        let scalers = self.typed::<HorizontalPodAutoscaler>(&object.id.namespace);
+        let all = ListParams::default();
+        let scalers = self.ask(Verb::List, "the autoscalers", || scalers.list(&all)).await;
+        let aims_here = |scaler: &HorizontalPodAutoscaler| {
+            let target = &scaler.spec.scale_target_ref;
+            target.kind == object.id.kind && target.name == object.id.name
+        };
+        // Whoever may not look at them leaves them their word.
+        scalers.map_or(true, |scalers| scalers.items.iter().any(aims_here))
+    }
+}
+
+/// A certificate manager fills in whom a webhook's or a conversion's server is to be trusted by, where the payload has
+/// nothing or a placeholder.
+fn ignore_ca_bundles(live: &Value, body: &mut Value) -> bool {
+    /// No certificate is as short.
+    const PLACEHOLDER: usize = 64;
+    let mut ignored = false;
+    match (live, body) {
+        (Value::Object(live), Value::Object(body)) => {
+            for (key, live) in live {
+                let Some(field) = body.get_mut(key) else { continue };
+                let short = |value: &Value| value.as_str().is_none_or(|text| text.len() < PLACEHOLDER);
+                if key == "caBundle" && short(field) && !short(live) {
+                    *field = live.clone();
+                    ignored = true;
+                } else {
+                    ignored |= ignore_ca_bundles(live, field);
+                }
+            }
+        }
+        (Value::Array(live), Value::Array(body)) if live.len() == body.len() => {
+            for (live, body) in live.iter().zip(body) {
+                ignored |= ignore_ca_bundles(live, body);
+            }
+        }
+        _ => {}
+    }
+    ignored
+}
+
+fn is_larger(live: &Value, wanted: Option<&Value>) -> bool {
+    match (quantity(live), wanted.and_then(quantity)) {
+        (Some(live), Some(wanted)) => live > wanted,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+#[path = "ignored_fields_tests.rs"]
+mod tests;

@@ -1,0 +1,7 @@
+//! Compares a plan with the cluster, and writes what differs.
+
+pub(crate) mod check;
+pub(crate) mod conflicts;
+pub(crate) mod diff;
+pub(crate) mod ignored_fields;
+pub(crate) mod write;

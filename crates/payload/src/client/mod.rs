@@ -1,0 +1,11 @@
+//! The connection to an API server: timeouts, retries, permits and credentials.
+
+pub(crate) mod cluster;
+pub(crate) mod destination;
+pub(crate) mod ownership;
+pub(crate) mod permits;
+pub(crate) mod pvcs;
+pub(crate) mod retry;
+pub(crate) mod scope;
+pub(crate) mod sources;
+pub(crate) mod throttle;

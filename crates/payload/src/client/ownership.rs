@@ -1,0 +1,250 @@
+//! Whose an object is, and taking it over from whoever made it.
+
+use flagship_k8s_api::{FIELD_MANAGER, MULTICLUSTER_LABEL, OUTSIDE_ANNOTATION, TERM_ANNOTATION};
+use flagship_types::{Denied, Purpose, Term};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
+use kube::api::{Patch, PatchParams};
+use kube::core::{ApiResource, GroupVersionKind, ObjectMeta};
+use serde_json::{Map, Value, json};
+
+use crate::client::cluster::Cluster;
+use crate::client::permits::Permits;
+use crate::model::error::ApiError;
+use crate::model::observer::Verb;
+use crate::plan::object::PlannedObject;
+
+/// Whether this MultiCluster made it: its label and our field manager. Either alone proves nothing, as controllers
+/// copy labels (of a Service to its EndpointSlices) and other MultiClusters use the same field manager.
+fn is_ours(metadata: &ObjectMeta, label: &str) -> bool {
+    owner(metadata).is_some_and(|value| value == label)
+}
+
+/// Whether its MultiCluster is an object of another cluster.
+fn is_from_outside(metadata: &ObjectMeta) -> bool {
+    metadata.annotations.as_ref().is_some_and(|notes| notes.contains_key(OUTSIDE_ANNOTATION))
+}
+
+/// The label of the MultiCluster that made it, if one did.
+fn owner(metadata: &ObjectMeta) -> Option<&str> {
+    let labelled = metadata.labels.as_ref().and_then(|labels| labels.get(MULTICLUSTER_LABEL));
+    labelled.filter(|_| manages(metadata)).map(String::as_str)
+}
+
+/// Whether an object that is in this payload was applied once, and somebody else has made it since, such as a backup that was
+/// restored: that keeps what we wrote on it, and not who wrote it. People copy objects with all of their marks, and give the
+/// copy another name: so this says something only of one that has the name which the payload gives it.
+pub(crate) fn was_put_back(metadata: &ObjectMeta, label: &str) -> bool {
+    let is_labelled = metadata
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(MULTICLUSTER_LABEL))
+        .is_some_and(|l| l == label);
+    let is_marked = metadata.annotations.as_ref().is_some_and(|notes| notes.contains_key(TERM_ANNOTATION));
+    let is_owned = metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
+    is_labelled && is_marked && !is_owned && !manages(metadata)
+}
+
+pub(crate) fn manages(metadata: &ObjectMeta) -> bool {
+    managers(metadata).any(is_own)
+}
+
+fn managers(metadata: &ObjectMeta) -> impl Iterator<Item = &ManagedFieldsEntry> {
+    metadata.managed_fields.iter().flatten()
+}
+
+pub(crate) fn is_own(entry: &ManagedFieldsEntry) -> bool {
+    entry.manager.as_deref() == Some(FIELD_MANAGER) && entry.operation.as_deref() == Some("Apply")
+}
+
+/// The longest list of managers in a message.
+const MAX_MANAGERS: usize = 3;
+
+/// Who made an object that is not ours, with the words around it; empty if unknown.
+pub(crate) fn who(metadata: &ObjectMeta) -> String {
+    if let Some(other) = owner(metadata) {
+        return format!(" (it belongs to the MultiCluster {other})");
+    }
+    let mut managers: Vec<&str> = managers(metadata).filter_map(|entry| entry.manager.as_deref()).collect();
+    managers.sort_unstable();
+    managers.dedup();
+    managers.truncate(MAX_MANAGERS);
+    match managers.is_empty() {
+        true => String::new(),
+        false => format!(" (but by {})", managers.join(", ")),
+    }
+}
+
+impl Cluster {
+    /// As [`is_ours`], also where MultiClusters of other clusters apply payloads.
+    pub(crate) fn made(&self, metadata: &ObjectMeta, label: &str) -> bool {
+        is_ours(metadata, label) && is_from_outside(metadata) != self.has_owners
+    }
+
+    /// Whether another MultiCluster made it, or has taken it over.
+    pub(crate) fn is_anothers(&self, metadata: &ObjectMeta, label: &str) -> bool {
+        owner(metadata).is_some() && !self.made(metadata, label)
+    }
+
+    /// Whether the MultiCluster that made it is gone from this cluster: what it left behind is free. One that was made
+    /// anew under another name finds its data again.
+    pub(crate) async fn is_free(&self, metadata: &ObjectMeta) -> bool {
+        if !self.has_owners || is_from_outside(metadata) {
+            return false;
+        }
+        // A label too long for both names is cut off, and says nobody's name.
+        let Some((namespace, name)) = owner(metadata).and_then(|label| label.split_once('.')) else {
+            return false;
+        };
+        if name.contains('_') {
+            return false;
+        }
+        let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("kube-vip.io", "v1alpha1", "MultiCluster"));
+        let api = self.api(&kind, namespace);
+        let found =
+            self.find(format!("MultiCluster {namespace}/{name}"), || api.get_metadata_opt(name)).await;
+        matches!(found, Ok(None))
+    }
+
+    /// Has the fields that tools applied to an object counted as ours.
+    pub(crate) async fn take_over_fields(
+        &self,
+        object: &PlannedObject,
+        permits: &dyn Permits,
+        term: Term,
+    ) -> Result<Result<(), Denied>, ApiError> {
+        /// Its controller may write to it at the same time.
+        const TRIES: usize = 5;
+        let api = self.api(&object.resource, &object.id.namespace);
+        let mut last = None;
+        for _ in 0..TRIES {
+            let live = self.find(&object.id, || api.get_metadata_opt(&object.id.name)).await?;
+            let Some(metadata) = live.map(|live| live.metadata) else { return Ok(Ok(())) };
+            let Some(managers) = taken_over(&metadata) else { return Ok(Ok(())) };
+            let version = metadata.resource_version;
+            // With the term: the API server's own check goes by it.
+            let patch = json!({ "metadata": {
+                "managedFields": managers, "resourceVersion": version,
+                "annotations": { TERM_ANNOTATION: term.to_string() },
+            } });
+            let (params, patch) = (PatchParams::default(), Patch::Merge(&patch));
+            let permit = || Self::permitted(permits, Purpose::Apply, Some(term));
+            let request = || api.patch_metadata(&object.id.name, &params, &patch);
+            match self.retrying(permit, Verb::Apply, &object.id, request).await {
+                Ok(Ok(_)) => return Ok(Ok(())),
+                Ok(Err(error)) if error.code() == 409 => last = Some(error),
+                Ok(Err(error)) => return Err(error),
+                Err(denied) => return Ok(Err(denied)),
+            }
+        }
+        last.map_or(Ok(Ok(())), Err)
+    }
+}
+
+/// Who writes manifests into clusters for people, as the beginning of a field manager's name.
+const TOOLS: [&str; 7] =
+    ["kubectl", "before-first-apply", "helm", "Helm", "kustomize-controller", "argocd", "terraform"];
+
+/// Whether a tool wrote these fields for a person, and no controller.
+pub fn is_tool(entry: &ManagedFieldsEntry) -> bool {
+    let name = entry.manager.as_deref().unwrap_or_default();
+    entry.subresource.as_deref().unwrap_or_default().is_empty()
+        && TOOLS.iter().any(|tool| name.starts_with(tool))
+}
+
+/// The managers of an object after what tools had applied to it is counted as applied by us, so that what leaves our
+/// payload goes, too. Controllers keep what is theirs. `None`: there is nothing to take over.
+pub(crate) fn taken_over(metadata: &ObjectMeta) -> Option<Vec<ManagedFieldsEntry>> {
+    let (taken, mut left): (Vec<_>, Vec<_>) = managers(metadata).cloned().partition(is_tool);
+    let mut ours = taken.first()?.clone();
+    let mut fields = json!({});
+    let own = left.iter().position(is_own).map(|at| left.remove(at));
+    for entry in taken.into_iter().chain(own) {
+        if let Some(FieldsV1(more)) = entry.fields_v1 {
+            unite(&mut fields, more);
+        }
+    }
+    ours.manager = Some(FIELD_MANAGER.into());
+    ours.operation = Some("Apply".into());
+    ours.fields_v1 = Some(FieldsV1(fields));
+    left.push(ours);
+    Some(left)
+}
+
+/// Adds one set of fields to another. Both are trees whose leaves are empty maps.
+fn unite(fields: &mut Value, more: Value) {
+    let Value::Object(more) = more else { return };
+    if !fields.is_object() {
+        *fields = Value::Object(Map::new());
+    }
+    if let Some(fields) = fields.as_object_mut() {
+        for (key, below) in more {
+            unite(fields.entry(key).or_insert_with(|| json!({})), below);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn metadata(value: Value) -> ObjectMeta {
+        serde_json::from_value(value).unwrap()
+    }
+
+    #[test]
+    fn ours_needs_the_label_and_the_manager() {
+        let manager = |name: &str| json!([{"manager": name, "operation": "Apply"}]);
+        let label = json!({"kube-vip.io/multicluster": "default.newyork"});
+        let ours = |value| is_ours(&metadata(value), "default.newyork");
+        assert!(ours(json!({"labels": label, "managedFields": manager("flagship")})));
+        assert!(!ours(json!({"labels": label, "managedFields": manager("kubectl")})));
+        assert!(!ours(json!({"managedFields": manager("flagship")})));
+        let other =
+            json!({"labels": {"kube-vip.io/multicluster": "a.b"}, "managedFields": manager("flagship")});
+        assert!(!ours(other.clone()));
+        assert_eq!(who(&metadata(other)), " (it belongs to the MultiCluster a.b)");
+        assert_eq!(
+            who(&metadata(json!({"managedFields": manager("kubectl-create")}))),
+            " (but by kubectl-create)"
+        );
+    }
+
+    #[test]
+    fn what_a_backup_brought_back_is_known_by_its_marks() {
+        let restored = |owners: Value, manager: &str| {
+            let value = json!({"labels": {"kube-vip.io/multicluster": "default.newyork"}, "annotations": {"kube-vip.io/term": "3"},
+                "ownerReferences": owners, "managedFields": [{"manager": manager, "operation": "Apply"}]});
+            was_put_back(&metadata(value), "default.newyork")
+        };
+        assert!(restored(json!([]), "velero-server"));
+        assert!(!restored(json!([]), "flagship"), "nobody made it anew");
+        // A Deployment's ReplicaSet has its annotations.
+        assert!(!restored(
+            json!([{"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "u"}]),
+            "controller"
+        ));
+    }
+
+    #[test]
+    fn what_tools_applied_is_counted_as_ours_and_controllers_keep_theirs() {
+        let entry = |manager: &str, operation: &str, fields: Value| json!({"manager": manager, "operation": operation, "apiVersion": "apps/v1", "fieldsType": "FieldsV1", "fieldsV1": fields});
+        let mut scaled = entry("kubectl", "Update", json!({"f:spec": {"f:replicas": {}}}));
+        scaled["subresource"] = json!("scale");
+        let controller = entry("kube-controller-manager", "Update", json!({"f:status": {}}));
+        let live = metadata(json!({"managedFields": [
+            entry("kubectl-client-side-apply", "Update", json!({"f:metadata": {"f:labels": {"f:old": {}}}})),
+            entry("flagship", "Apply", json!({"f:metadata": {"f:labels": {"f:a": {}}}})),
+            controller,
+            scaled,
+        ]}));
+        let after = taken_over(&live).unwrap();
+        let names: Vec<_> = after.iter().map(|entry| entry.manager.as_deref().unwrap()).collect();
+        assert_eq!(names, ["kube-controller-manager", "kubectl", "flagship"]);
+        let ours = after.last().unwrap();
+        assert!(is_own(ours));
+        let fields = &ours.fields_v1.as_ref().unwrap().0;
+        assert_eq!(*fields, json!({"f:metadata": {"f:labels": {"f:old": {}, "f:a": {}}}}));
+        let once_more = ObjectMeta { managed_fields: Some(after), ..Default::default() };
+        assert!(taken_over(&once_more).is_none(), "nothing is left to take over");
+    }
+}

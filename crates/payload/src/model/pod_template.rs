@@ -1,0 +1,36 @@
+//! The pods that a built-in workload asks for.
+
+use serde_json::Value;
+
+use crate::model::object::ObjectId;
+
+/// Whether an object makes pods run at all as it stands.
+pub(crate) fn runs_something(body: &Value) -> bool {
+    let spec = &body["spec"];
+    spec["replicas"] != 0 && spec["suspend"] != true
+}
+
+/// How many pods an object makes run, in a cluster of so many nodes.
+pub(crate) fn pods_of(id: &ObjectId, body: &Value, nodes: u64) -> u64 {
+    if pod_template(id, body).is_none() || !runs_something(body) {
+        return 0;
+    }
+    let count = |field: &str| body["spec"][field].as_u64();
+    match id.kind.as_str() {
+        "DaemonSet" => nodes,
+        _ => count("replicas").or_else(|| count("parallelism")).unwrap_or(1),
+    }
+}
+
+/// The specification of the pods that an object makes run.
+pub(crate) fn pod_template<'a>(id: &ObjectId, body: &'a Value) -> Option<&'a Value> {
+    let path = match (id.group.as_str(), id.kind.as_str()) {
+        ("apps", "Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet")
+        | ("batch", "Job")
+        | ("", "ReplicationController") => "/spec/template",
+        ("batch", "CronJob") => "/spec/jobTemplate/spec/template",
+        ("", "Pod") => "",
+        _ => return None,
+    };
+    body.pointer(path).filter(|template| template["spec"].is_object())
+}

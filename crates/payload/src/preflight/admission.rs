@@ -1,0 +1,158 @@
+//! Whether a payload would run here. That the API server takes its objects says little: of a Deployment it looks at no pod
+//! before one is made. So a standby tries one pod of each workload, and looks for what the payload names.
+
+use kube::api::{DynamicObject, PostParams};
+use kube::core::{ApiResource, GroupVersionKind};
+use serde_json::{Value, json};
+
+use crate::client::cluster::{Cluster, concurrently};
+use crate::model::catalog::resource_of;
+use crate::model::error::ApiError;
+use crate::model::observer::Verb;
+use crate::model::pod_template::{pod_template, runs_something};
+use crate::plan::Plan;
+use crate::plan::object::PlannedObject;
+use crate::plan::references::{Reference, missing_without};
+use crate::preflight::demand::Demand;
+use crate::preflight::hindrance::Hindrance;
+
+/// The name of a pod that is never made.
+const TRIAL: &str = "flagship-tries-this";
+/// The uid of its owner, which there is not.
+const NOBODY: &str = "00000000-0000-0000-0000-000000000000";
+
+impl Cluster {
+    /// Why the payload would not run here, by dry runs and reads. It need not be complete: what only its own controllers know
+    /// nobody can try.
+    ///
+    /// # Errors
+    /// The API server did not say; asking again may help.
+    pub async fn would_run(&self, plan: &Plan) -> Result<Vec<Hindrance>, ApiError> {
+        let (mut found, demands) = self.try_admission(plan).await?;
+        found.extend(self.capacity_hindrance(&demands).await);
+        Ok(found)
+    }
+
+    /// Dry-runs one pod of each workload and looks up the references. Also returns the pods as they were admitted.
+    pub(crate) async fn try_admission(&self, plan: &Plan) -> Result<(Vec<Hindrance>, Vec<Demand>), ApiError> {
+        let pods =
+            plan.objects().iter().map(|object| async move { (object, self.try_pod(plan, object).await) });
+        let mut pods = concurrently(Vec::from_iter(pods)).await;
+        pods.sort_by_key(|(object, _)| &object.id);
+        let (mut found, mut demands) = (Vec::new(), Vec::new());
+        for (object, tried) in pods {
+            let admitted = match tried {
+                Ok(admitted) => admitted,
+                Err(error) if error.is_transient() => return Err(error),
+                Err(error) => {
+                    found.push(Hindrance::PodRefused { of: object.id.clone(), error });
+                    None
+                }
+            };
+            demands.extend(Demand::new(&object.id, &object.manifest(), admitted));
+        }
+        let named = missing_without(plan).into_iter().map(|reference| self.look_for(reference)).collect();
+        for missing in concurrently(named).await {
+            found.extend(missing?);
+        }
+        found.sort_by_key(ToString::to_string);
+        Ok((found, demands))
+    }
+
+    /// The admitted spec of the object's pods; `None` if it has none, or a dry run cannot tell.
+    async fn try_pod(&self, plan: &Plan, object: &PlannedObject) -> Result<Option<Value>, ApiError> {
+        let Some(mut pod) = trial_pod(object) else { return Ok(None) };
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Pod"));
+        let api = self.api(&resource, &object.id.namespace);
+        let params = PostParams { dry_run: true, ..Default::default() };
+        let what = format!("a pod of {}", object.id);
+        let mut tried = self.ask(Verb::DryRun, &what, || api.create(&params, &pod)).await;
+        // The payload's own ServiceAccount does not exist yet, and admission stops there. The default one stands in.
+        if tried
+            .as_ref()
+            .is_err_and(|error| concerns_account(error) && plan.brings_what_is_missing(&object.id, error))
+            && let Some(spec) = pod.data["spec"].as_object_mut()
+        {
+            spec.retain(|field, _| !field.starts_with("serviceAccount"));
+            tried = self.ask(Verb::DryRun, &what, || api.create(&params, &pod)).await;
+            if tried.as_ref().is_err_and(concerns_account) {
+                return Ok(None);
+            }
+        }
+        match tried {
+            Ok(admitted) => Ok(admitted.data.get("spec").cloned()),
+            Err(error) if plan.brings_what_is_missing(&object.id, &error) || !says_anything(&error) => {
+                Ok(None)
+            }
+            Err(error) if error.code() == 403 && plan.rules_over_pods(&object.id.namespace) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn look_for(&self, Reference { by, to }: Reference) -> Result<Option<Hindrance>, ApiError> {
+        let catalog = self.catalog().await?;
+        let api = self.api(&resource_of(&catalog, &to, "v1"), &to.namespace);
+        match self.find(&to, || api.get_metadata_opt(&to.name)).await {
+            Ok(Some(_)) => Ok(None),
+            Ok(None) => Ok(Some(Hindrance::Missing { by, what: to })),
+            Err(error) if error.is_transient() => Err(error),
+            // Without the right to look it may be there.
+            Err(error) => {
+                tracing::debug!(object = %to, %error, "cannot find out whether it is there");
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// Whether a refusal may depend on the pod's ServiceAccount, as OpenShift's security context constraints do.
+fn concerns_account(error: &ApiError) -> bool {
+    let ApiError::Refused { message, .. } = error else { return false };
+    let message = message.to_lowercase().replace([' ', '-'], "");
+    message.contains("serviceaccount") || message.contains("securitycontextconstraint")
+}
+
+/// One pod as the workload's controller would make it.
+fn trial_pod(object: &PlannedObject) -> Option<DynamicObject> {
+    let manifest = object.manifest();
+    // The pod itself was tried as what it is.
+    let is_tried = object.id.kind != "Pod" && runs_something(&manifest);
+    let template = pod_template(&object.id, &manifest).filter(|_| is_tried)?;
+    // Policies refuse pods that nobody looks after.
+    let owner = json!({"apiVersion": object.resource.api_version, "kind": object.id.kind, "name": object.id.name,
+        "uid": NOBODY, "controller": true});
+    let mut pod = json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": TRIAL,
+            "namespace": object.id.namespace,
+            "labels": template["metadata"]["labels"],
+            "annotations": template["metadata"]["annotations"],
+            "ownerReferences": [owner],
+        },
+        "spec": template["spec"],
+    });
+    // A StatefulSet puts its claims among the pod's volumes.
+    let claims = manifest["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten();
+    for claim in claims {
+        let name = &claim["metadata"]["name"];
+        let claimed = format!("{}-{}-0", name.as_str().unwrap_or_default(), object.id.name);
+        let volume = json!({"name": name, "persistentVolumeClaim": {"claimName": claimed}});
+        match &mut pod["spec"]["volumes"] {
+            Value::Array(volumes) => {
+                volumes.retain(|other| other["name"] != *name);
+                volumes.push(volume);
+            }
+            none => *none = json!([volume]),
+        }
+    }
+    serde_json::from_value(pod).ok()
+}
+
+/// Whether a refusal says that pods would be refused, too. Controllers make them, who may do so though we may not; and a
+/// webhook with side effects is not asked in a dry run.
+fn says_anything(error: &ApiError) -> bool {
+    let ApiError::Refused { message, .. } = error else { return true };
+    !message.contains("cannot create resource \"pods\"") && !message.contains("does not support dry run")
+}
