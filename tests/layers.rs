@@ -184,7 +184,7 @@ fn a_layer_uses_only_those_below_it() {
 
 #[test]
 fn files_do_not_use_each_other_in_large_circles() {
-    for (krate, most) in [("controller", CIRCLE), ("election", CIRCLE)] {
+    for (krate, most) in [("controller", CIRCLE), ("election", CIRCLE), ("cli", CIRCLE)] {
         let files = read(krate);
         let circle = largest_circle(&files);
         assert!(circle.len() <= most, "{krate}: {} files use each other: {circle:?}", circle.len());

@@ -5,8 +5,9 @@ use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use crate::args::{FleetArgs, FleetCommand};
+use crate::args::FleetArgs;
 use crate::cluster::{Cluster, connect};
+use crate::command::FleetCommand;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;

@@ -5,6 +5,7 @@
 mod args;
 mod check;
 mod cluster;
+mod command;
 mod exit;
 mod fleet;
 mod heirs;
@@ -27,7 +28,8 @@ mod workloads;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 
-pub use args::{BindAddress, BindAddressError, Cli, Command, LogFormat, ProcessArgs, RunArgs};
+pub use args::{BindAddress, BindAddressError, LogFormat, ProcessArgs, RunArgs};
+pub use command::{Cli, Command};
 pub use exit::{Exit, Stop};
 pub use flagship_types::OnShutdown;
 pub use reference::cli_reference;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Arg, ArgAction, Command, CommandFactory as _};
 
-use crate::args::Cli;
+use crate::command::Cli;
 
 /// `docs/reference/cli.md`, checked for drift by a test.
 pub fn cli_reference() -> String {
@@ -12,7 +12,7 @@ pub fn cli_reference() -> String {
     root.build();
     let mut page = String::from(
         "# Command line\n\n\
-         <!-- Generated from crates/cli/src/args.rs: UPDATE_DOCS=1 cargo test -p flagship-cli -->\n\n\
+         <!-- Generated from crates/cli/src/command.rs: UPDATE_DOCS=1 cargo test -p flagship-cli -->\n\n\
          Installed as `kubectl-vip_multicluster`, every command is also `kubectl vip-multicluster …`.\n\n",
     );
     // Writing to a String does not fail.

@@ -202,7 +202,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::args::{Cli, Command};
+    use crate::command::{Cli, Command};
 
     fn parse(args: &[&str]) -> Result<WitnessArgs, clap::Error> {
         let Command::Witness(args) = Cli::try_parse_from([&["flagship", "witness"], args].concat())?.command

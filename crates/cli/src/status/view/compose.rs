@@ -28,7 +28,7 @@ const SUSPENDED: &str = "Suspended";
 /// Reasons of a configuration that is in force, and not known to all yet, or no better than with one voter less.
 const LESS_THAN_GOOD: [&str; 2] = ["NotStoredByAll", "EvenVoters"];
 /// Reasons to know of, not to worry.
-pub(in crate::status) const MILD: [&str; 3] = [SUSPENDED, LESS_THAN_GOOD[0], LESS_THAN_GOOD[1]];
+pub(crate) const MILD: [&str; 3] = [SUSPENDED, LESS_THAN_GOOD[0], LESS_THAN_GOOD[1]];
 
 struct Found<'a> {
     context: &'a str,
