@@ -1,12 +1,27 @@
-//! The layers inside `crates/controller` (docs/dev/architecture.md), and how large a circle of files that use each other
+//! The layers inside `crates/controller` and `crates/payload` (docs/dev/architecture.md), and how large a circle of files that use each other
 //! may be, read from the paths in the source. Tests may use what they like.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The folders of `crates/controller/src`, the lowest first: a layer may use itself and those before it.
-const LAYERS: &[&str] =
+const CONTROLLER: &[&str] =
     &["daemon", "api", "replica", "payload", "fencing", "traffic", "conditions", "member", "supervisor"];
+/// The same for `crates/payload/src`.
+const PAYLOAD: &[&str] = &[
+    "model",
+    "manifest",
+    "integrations",
+    "plan",
+    "client",
+    "inventory",
+    "dependents",
+    "status",
+    "delete",
+    "apply",
+    "preflight",
+    "warm",
+];
 /// So many files may use each other in a circle.
 const CIRCLE: usize = 3;
 
@@ -38,7 +53,7 @@ fn read(krate: &str) -> Files {
         }));
         files.insert(name.to_owned(), text);
     }
-    files.retain(|name, _| !tests.contains(name));
+    files.retain(|name, _| !tests.contains(name) && !tests.contains(parent(name)));
     files
 }
 
@@ -141,8 +156,8 @@ fn uses(files: &Files) -> BTreeMap<&str, BTreeSet<&str>> {
 }
 
 /// Every use of a higher layer, as a sentence.
-fn violations(files: &Files) -> Vec<String> {
-    let layer = |file: &str| LAYERS.iter().position(|layer| file.split("::").next() == Some(*layer));
+fn violations(layers: &[&str], files: &Files) -> Vec<String> {
+    let layer = |file: &str| layers.iter().position(|layer| file.split("::").next() == Some(*layer));
     let mut found = Vec::new();
     for (file, used) in uses(files).into_iter().filter(|(file, _)| !file.is_empty()) {
         match layer(file) {
@@ -178,16 +193,29 @@ fn largest_circle(files: &Files) -> BTreeSet<&str> {
 
 #[test]
 fn a_layer_uses_only_those_below_it() {
-    let violations = violations(&read("controller"));
-    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    for (krate, layers) in [("controller", CONTROLLER), ("payload", PAYLOAD)] {
+        let violations = violations(layers, &read(krate));
+        assert!(violations.is_empty(), "{krate}: {}", violations.join("\n"));
+    }
+}
+
+#[test]
+fn only_the_integrations_know_other_projects() {
+    let marks = ["fluxcd.io", "argoproj.io", "helm.sh", "kro.run", "crossplane.io", "cluster.x-k8s.io"];
+    let files = read("payload");
+    for mark in marks {
+        let knowing: Vec<_> = files.keys().filter(|name| files[*name].contains(mark)).collect();
+        assert!(!knowing.is_empty(), "{mark} is not found at all");
+        assert!(knowing.iter().all(|name| name.starts_with("integrations::")), "{mark}: {knowing:?}");
+    }
 }
 
 #[test]
 fn files_do_not_use_each_other_in_large_circles() {
-    for (krate, most) in [("controller", CIRCLE), ("election", CIRCLE), ("cli", CIRCLE)] {
+    for krate in ["cli", "controller", "election", "payload"] {
         let files = read(krate);
         let circle = largest_circle(&files);
-        assert!(circle.len() <= most, "{krate}: {} files use each other: {circle:?}", circle.len());
+        assert!(circle.len() <= CIRCLE, "{krate}: {} files use each other: {circle:?}", circle.len());
     }
 }
 
@@ -209,19 +237,23 @@ fn planted_uses_of_a_higher_layer_are_found() {
         "fn f() {\n    crate::member::session::f();\n}\n",
         "use super::super::member::session;\n",
     ] {
-        let found = violations(&with(&[("api::request", planted)]));
+        let found = violations(CONTROLLER, &with(&[("api::request", planted)]));
         assert!(found.iter().any(|one| one == higher), "{planted}: {found:?}");
     }
-    let through = violations(&with(&[("api::request", "use crate::Controller;\n")]));
+    let through = violations(CONTROLLER, &with(&[("api::request", "use crate::Controller;\n")]));
     assert_eq!(through, ["api::request must not go through lib.rs"]);
     for harmless in
         ["// See crate::member::session.\n", "#[cfg(test)]\nmod more {\n    use crate::member::session;\n}\n"]
     {
-        assert_eq!(violations(&with(&[("api::request", harmless)])), Vec::<String>::new(), "{harmless}");
+        assert_eq!(
+            violations(CONTROLLER, &with(&[("api::request", harmless)])),
+            Vec::<String>::new(),
+            "{harmless}"
+        );
     }
     let mut files = read("controller");
     files.insert("utils".into(), String::new());
-    assert_eq!(violations(&files), ["utils lies in no layer"]);
+    assert_eq!(violations(CONTROLLER, &files), ["utils lies in no layer"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::client::ownership::{is_own, manages, taken_over, was_put_back, who};
 use crate::delete::aggregated_roles::is_recreated_role;
 use crate::inventory::progress::Progress;
 use crate::model::error::{ApiError, Failure, Failures, ObjectError};
-use crate::model::object::ObjectId;
+use crate::model::object::{ObjectId, annotation};
 use crate::model::retention::Stay;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
@@ -209,10 +209,7 @@ impl Cluster {
         let result = match self.dry_run(object, &body, force).await {
             Ok(result) => result,
             Err(error) => {
-                let stays = retention(
-                    &object.id.group_kind(),
-                    live.metadata.annotations.as_ref().unwrap_or(&BTreeMap::new()),
-                );
+                let stays = retention(&object.id.group_kind(), &live.metadata);
                 let Some(field) = immutable_field(&error) else { return Err(refusal(error)) };
                 if object.stage == Stage::Workload
                     && let Err(fault) = self.try_anew(object, &body).await
@@ -315,10 +312,6 @@ pub(crate) fn refusal(error: ApiError) -> ObjectError {
 
 fn written_term(metadata: &ObjectMeta) -> Option<Term> {
     annotation(metadata, TERM_ANNOTATION)?.parse().ok().map(Term)
-}
-
-fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
-    metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }
 
 impl Progress {

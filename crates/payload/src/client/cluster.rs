@@ -22,7 +22,6 @@ use crate::model::catalog::{Catalog, resource_of};
 use crate::model::error::ApiError;
 use crate::model::object::ObjectId;
 use crate::model::observer::{Observer, Verb};
-use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
 
 /// How long one request may take unless told otherwise.
@@ -395,6 +394,7 @@ mod tests {
     use crate::apply::check::Checked;
     use crate::apply::write::ApplyOptions;
     use crate::inventory::progress::Tracker;
+    use crate::plan::Plan;
     use flagship_types::{Instant as Moment, WritePermit};
     use serde_json::json;
 

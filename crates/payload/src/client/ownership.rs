@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::client::cluster::Cluster;
 use crate::client::permits::Permits;
+use crate::integrations;
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::plan::object::PlannedObject;
@@ -140,15 +141,14 @@ impl Cluster {
     }
 }
 
-/// Who writes manifests into clusters for people, as the beginning of a field manager's name.
-const TOOLS: [&str; 7] =
-    ["kubectl", "before-first-apply", "helm", "Helm", "kustomize-controller", "argocd", "terraform"];
+/// Prefixes of the field managers that deploy people's manifests, besides those of the integrations.
+const TOOLS: [&str; 3] = ["kubectl", "before-first-apply", "terraform"];
 
 /// Whether a tool wrote these fields for a person, and no controller.
 pub fn is_tool(entry: &ManagedFieldsEntry) -> bool {
+    let mut tools = TOOLS.iter().chain(integrations::all().flat_map(|one| one.deploys_as()));
     let name = entry.manager.as_deref().unwrap_or_default();
-    entry.subresource.as_deref().unwrap_or_default().is_empty()
-        && TOOLS.iter().any(|tool| name.starts_with(tool))
+    entry.subresource.as_deref().unwrap_or_default().is_empty() && tools.any(|tool| name.starts_with(tool))
 }
 
 /// The managers of an object after what tools had applied to it is counted as applied by us, so that what leaves our

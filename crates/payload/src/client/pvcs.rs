@@ -22,8 +22,6 @@ impl Cluster {
     pub(crate) async fn has_claims(&self, namespace: &str) -> bool {
         let kind = GroupKind { group: String::new(), kind: "PersistentVolumeClaim".into() };
         let claims = self.claims(namespace).await;
-        claims.map_or(true, |claims| {
-            claims.into_iter().any(|claim| retention(&kind, &claim.annotations.unwrap_or_default()).is_some())
-        })
+        claims.map_or(true, |claims| claims.into_iter().any(|claim| retention(&kind, &claim).is_some()))
     }
 }

@@ -171,7 +171,7 @@ pub enum PlanError {
     Source(#[from] SourceError),
     /// The text is no payload.
     #[error("{0}")]
-    Parse(#[from] crate::ParseError),
+    Parse(#[from] crate::manifest::ParseError),
     /// Objects cannot be part of it.
     #[error("{0}")]
     Objections(#[from] Objections),

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::core::ObjectMeta;
 
 use crate::client::cluster::Cluster;
-use crate::integrations::tracking::{Maker, Trail, flux_inventory, flux_namespaces};
-use crate::model::object::{ObjectId, annotations};
+use crate::integrations::tracking;
+use crate::integrations::tracking::Tracking;
+use crate::model::object::{ObjectId, marks};
 use crate::model::stage::is_custom_resource;
 use crate::plan::retention::retention;
 
@@ -25,20 +26,22 @@ impl Cluster {
             let Ok(catalog) = self.catalog().await else { break };
             let Some(served) = catalog.preferred(&id.group_kind()) else { continue };
             let Ok(Some(live)) = self.whole(&id, &served.resource.version).await else { continue };
-            if retention(&id.group_kind(), &live.as_object().map(annotations).unwrap_or_default()).is_some() {
+            if retention(&id.group_kind(), &live.as_object().map(marks).unwrap_or_default()).is_some() {
                 continue;
             }
-            unread.extend(flux_inventory(&live).filter(is_resource));
-            for namespace in flux_namespaces(&live) {
-                at_risk.extend(self.claims_going_with(&namespace, &id).await);
+            let trail = tracking(&id, &live);
+            let listed = || trail.iter().flat_map(Tracking::listed).cloned();
+            let keeps = trail.as_ref().map_or::<fn(&ObjectMeta) -> bool, _>(|_| false, |trail| trail.keeps);
+            unread.extend(listed().filter(is_resource));
+            for namespace in listed().filter(|id| id.is("", "Namespace")).collect::<Vec<_>>() {
+                at_risk.extend(self.claims_going_with(&namespace, keeps).await);
             }
-            let trail = Trail::of(&id, &live);
             let goes = |claim: &&ObjectMeta| {
                 let mut owners = claim.owner_references.iter().flatten();
                 let is_owned = owners.any(|owner| live["metadata"]["uid"] == owner.uid);
                 let is_its =
                     is_owned || trail.as_ref().is_some_and(|trail| trail.leads_to(&claim_id(claim), claim));
-                is_its && is_meant_to_stay(claim) && !is_kept_by(&id, claim)
+                is_its && is_meant_to_stay(claim) && !keeps(claim)
             };
             let namespaces = trail.as_ref().map(|trail| trail.namespaces.clone());
             for namespace in namespaces.unwrap_or_else(|| [id.namespace.clone()].into()) {
@@ -53,11 +56,15 @@ impl Cluster {
     }
 
     /// A Namespace that its maker deletes takes all claims with it, however they are marked.
-    async fn claims_going_with(&self, namespace: &ObjectId, maker: &ObjectId) -> Vec<(String, ObjectId)> {
+    async fn claims_going_with(
+        &self,
+        namespace: &ObjectId,
+        keeps: fn(&ObjectMeta) -> bool,
+    ) -> Vec<(String, ObjectId)> {
         let live = self.whole(namespace, "v1").await.ok().flatten();
         let metadata =
             live.and_then(|live| serde_json::from_value::<ObjectMeta>(live["metadata"].clone()).ok());
-        if metadata.is_none_or(|metadata| is_kept_by(maker, &metadata)) {
+        if metadata.is_none_or(|metadata| keeps(&metadata)) {
             return Vec::new();
         }
         let claims = self.claims(&namespace.name).await.unwrap_or_default().into_iter();
@@ -75,9 +82,5 @@ fn claim_id(claim: &ObjectMeta) -> ObjectId {
 }
 
 fn is_meant_to_stay(claim: &ObjectMeta) -> bool {
-    retention(&claim_id(claim).group_kind(), &claim.annotations.clone().unwrap_or_default()).is_some()
-}
-
-fn is_kept_by(resource: &ObjectId, object: &ObjectMeta) -> bool {
-    Maker::of_kind(&resource.group_kind()).is_some_and(|maker| maker.keeps(object))
+    retention(&claim_id(claim).group_kind(), claim).is_some()
 }

@@ -1,6 +1,5 @@
 //! The state of one deletion, and the requests that it makes for single objects.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flagship_k8s_api::ObjectState;
@@ -124,9 +123,7 @@ impl Deletion<'_> {
         if self.purpose == Purpose::Prune && is_noted {
             return Ok(Look::Foreign);
         }
-        if let Some(why) =
-            retention(&id.group_kind(), metadata.annotations.as_ref().unwrap_or(&BTreeMap::new()))
-        {
+        if let Some(why) = retention(&id.group_kind(), &metadata) {
             return Ok(Look::Stays(why));
         }
         if (is_namespace(id) || is_definition(id)) && self.holds_what_stays(id).await {

@@ -119,7 +119,9 @@ impl Deletion<'_> {
         for id in ids {
             asks.push(async move {
                 match self.delete_resource(id, owner).await {
-                    (id, Ok(Look::Live(live))) if !live.is_noted => (id, self.ask_composite(id).await),
+                    (id, Ok(Look::Live(live))) if !live.is_noted => {
+                        (id, self.delete_backing_resource(id).await)
+                    }
                     (id, other) => (id, other.map(drop)),
                 }
             });

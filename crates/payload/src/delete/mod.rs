@@ -2,7 +2,7 @@
 
 pub(crate) mod aggregated_roles;
 pub(crate) mod at_risk;
-pub(crate) mod composite;
+pub(crate) mod backing;
 pub(crate) mod deletion;
 pub(crate) mod dry_run;
 pub(crate) mod halt;

@@ -1,4 +1,4 @@
-//! What runs for a payload's [makers](crate::integrations::tracking). They are gone long before their pods, and some leave everything behind.
+//! What runs for a payload's tracked resources. They are gone long before their pods, and some leave everything behind.
 //! So it is noted in the inventory before they are deleted, and then ends like the payload's own workloads.
 //!
 //! A custom resource on the way to a pod is noted too, but only waited for: with it its operator may delete data.
@@ -16,7 +16,8 @@ use tokio::sync::{Mutex, Notify};
 use crate::client::cluster::concurrently;
 use crate::client::ownership::manages;
 use crate::delete::deletion::{Deletion, Look};
-use crate::integrations::tracking::{Maker, Trail};
+use crate::integrations::tracking::Tracking;
+use crate::integrations::{is_parent_kind, tracking};
 use crate::inventory::entries::Entry;
 use crate::model::error::{ApiError, DeleteError};
 use crate::model::object::{GroupKind, ObjectId};
@@ -55,7 +56,7 @@ struct Node {
     version: String,
     /// The uid of what it was made for.
     above: Option<String>,
-    trail: Option<Trail>,
+    trail: Option<Tracking>,
 }
 
 /// What one search has listed.
@@ -178,10 +179,10 @@ impl<'a> Made<'a> {
             if is_known || entry.uid.is_empty() || entry.state == ObjectState::Deleting {
                 return Ok(None);
             }
-            let trail = Trail::of(id, &json!({"metadata": {"uid": entry.uid}}));
+            let trail = tracking(id, &json!({"metadata": {"uid": entry.uid}}));
             return Ok(trail.map(|trail| (entry.uid.clone(), node(Some(trail)))));
         };
-        let trail = Trail::of(id, &whole);
+        let trail = tracking(id, &whole);
         if trail.is_none() && !entry.is_noted() {
             return Ok(None);
         }
@@ -189,11 +190,11 @@ impl<'a> Made<'a> {
         Ok(Some((live.uid, node(trail))))
     }
 
-    async fn trail(&self, id: &ObjectId, version: &str) -> Result<Option<Trail>, ApiError> {
+    async fn trail(&self, id: &ObjectId, version: &str) -> Result<Option<Tracking>, ApiError> {
         if !is_custom_resource(&id.group_kind()) {
             return Ok(None);
         }
-        Ok(self.deletion.cluster.whole(id, version).await?.and_then(|live| Trail::of(id, &live)))
+        Ok(self.deletion.cluster.whole(id, version).await?.and_then(|live| tracking(id, &live)))
     }
 
     async fn list(&self, wanted: Vec<(GroupKind, String)>, listed: &mut Listed) -> Result<(), ApiError> {
@@ -226,10 +227,7 @@ impl<'a> Made<'a> {
     async fn descend(&self, listed: &mut Listed, known: &mut Tree) -> bool {
         let mut reads = Vec::new();
         for (uid, (id, version, metadata)) in &listed.objects {
-            let annotations = metadata.annotations.clone().unwrap_or_default();
-            if known.contains_key(uid)
-                || manages(metadata)
-                || retention(&id.group_kind(), &annotations).is_some()
+            if known.contains_key(uid) || manages(metadata) || retention(&id.group_kind(), metadata).is_some()
             {
                 continue;
             }
@@ -333,6 +331,6 @@ impl Listed {
 fn may_pass(kind: &GroupKind, error: &ApiError) -> bool {
     const DOWN: [&str; 3] = ["conversion webhook", "service unavailable", "error trying to reach service"];
     let is_down = matches!(error, ApiError::Refused { message, .. } if DOWN.iter().any(|words| message.contains(words)));
-    let is_excused = is_down && is_custom_resource(kind) && Maker::of_kind(kind).is_none();
+    let is_excused = is_down && is_custom_resource(kind) && !is_parent_kind(kind);
     (error.is_transient() || error.code() == 401) && !is_excused
 }

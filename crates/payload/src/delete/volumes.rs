@@ -10,7 +10,7 @@ use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 
 use crate::delete::deletion::Deletion;
-use crate::integrations::argo_cd::claim_patch;
+use crate::integrations;
 use crate::model::error::DeleteError;
 use crate::model::object::ObjectId;
 use crate::model::observer::Verb;
@@ -106,4 +106,14 @@ impl Deletion<'_> {
         }
         Ok(())
     }
+}
+
+/// The merge patch for a PVC, if that StatefulSet created it and it needs one. Its template cannot be changed.
+fn claim_patch(claim: &ObjectMeta, set: &str, spec: &Value) -> Option<Value> {
+    let (stem, ordinal) = claim.name.as_ref()?.rsplit_once('-')?;
+    let template = stem.strip_suffix(set)?.strip_suffix('-')?;
+    let is_of_set = ordinal.parse::<u32>().is_ok()
+        && spec["volumeClaimTemplates"].as_array()?.iter().any(|one| one["metadata"]["name"] == template);
+    let (key, value) = integrations::all().find_map(|one| one.prune_protection(claim))?;
+    is_of_set.then(|| json!({"metadata": {"uid": claim.uid, "annotations": {key: value}}}))
 }

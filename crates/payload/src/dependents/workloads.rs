@@ -7,7 +7,8 @@ use kube::core::ObjectMeta;
 use serde_json::Value;
 
 use crate::client::cluster::{Cluster, concurrently};
-use crate::integrations::tracking::{Maker, Trail, flux_inventory};
+use crate::integrations::tracking::Tracking;
+use crate::integrations::{is_parent_kind, tracking};
 use crate::inventory::entries::Inventory;
 use crate::model::error::ApiError;
 use crate::model::object::{GroupKind, ObjectId, is_dns_label};
@@ -30,7 +31,7 @@ struct Search<'a> {
     cluster: &'a Cluster,
     /// The payload's custom resources by uid.
     parents: BTreeMap<&'a str, &'a ObjectId>,
-    trails: Vec<(Trail, &'a ObjectId)>,
+    trails: Vec<(Tracking, &'a ObjectId)>,
     intermediate: BTreeMap<ObjectId, Option<Value>>,
 }
 
@@ -93,20 +94,20 @@ async fn list(cluster: &Cluster, namespace: &str) -> Result<Vec<(ObjectId, Objec
 impl<'a> Search<'a> {
     /// Notes a parent, and the Flux objects nested in it.
     async fn add_parent(&mut self, parent: &'a ObjectId, live: &'a Value) {
-        let nested = |live: &Value| -> Vec<ObjectId> {
-            flux_inventory(live).filter(|id| Maker::of_kind(&id.group_kind()).is_some()).collect()
+        let nested = |trail: &Tracking| -> Vec<ObjectId> {
+            trail.listed().filter(|id| is_parent_kind(&id.group_kind())).cloned().collect()
         };
         self.parents.extend(live["metadata"]["uid"].as_str().map(|uid| (uid, parent)));
-        let Some(trail) = Trail::of(parent, live) else { return };
+        let Some(trail) = tracking(parent, live) else { return };
+        let mut unread = nested(&trail);
         self.trails.push((trail, parent));
-        let mut unread = nested(live);
         while let Some(id) = unread.pop() {
             if !self.intermediate.contains_key(&id)
                 && let Some(live) = self.read(&id).await
-                && let Some(trail) = Trail::of(&id, &live)
+                && let Some(trail) = tracking(&id, &live)
             {
+                unread.extend(nested(&trail));
                 self.trails.push((trail, parent));
-                unread.extend(nested(&live));
             }
         }
     }

@@ -1,34 +1,151 @@
-//! Flux's Kustomizations and HelmReleases in a payload. Flux takes their deletion for the end of the application, and here it
-//! comes with every move of the lead.
+//! Flux: Kustomizations and HelmReleases. Flux takes their deletion for the end of the application, but here it comes with
+//! every move.
 
 use flagship_k8s_api::DELETION_ANNOTATION;
+use kube::core::ObjectMeta;
 use serde_json::{Map, Value, json};
 
-use crate::integrations::tracking::Maker;
-use crate::manifest::ParseWarning;
-use crate::model::object::{GroupKind, annotations};
-use crate::model::retention::DATA;
-use crate::plan::object::PlannedObject;
+use super::helm;
+use super::integration::{Integration, Typed};
+use super::tracking::Tracking;
+use crate::model::json::{condition, items};
+use crate::model::object::{GroupKind, ObjectId, annotation, annotations, is_dns_label, is_dns_name};
+use crate::model::retention::{DATA};
 
-/// Has Flux mark the data that it makes, so that it leaves that behind.
-pub(crate) fn keep_data(kind: &GroupKind, body: &mut Map<String, Value>) {
-    let maker = Maker::of_kind(kind);
-    let Some((key, value)) = maker.and_then(Maker::keep_mark) else { return };
-    let opts_out = annotations(body)
-        .get(DELETION_ANNOTATION)
-        .is_some_and(|word| word.trim().eq_ignore_ascii_case("delete"));
-    let (list, addition) = match maker {
-        // A new post-renderer has Helm upgrade a release that runs.
-        Some(Maker::HelmRelease) if opts_out => return,
-        Some(Maker::HelmRelease) => ("postRenderers", json!({"kustomize": {"patches": [mark(key, value)]}})),
-        _ => ("patches", mark(key, value)),
-    };
-    let Some(spec) = body.get_mut("spec").and_then(Value::as_object_mut) else { return };
-    match spec.entry(list).or_insert(Value::Null) {
-        Value::Array(list) if !list.contains(&addition) => list.push(addition),
-        none @ Value::Null => *none = json!([addition]),
-        _ => {}
+const KEEP: (&str, &str) = ("kustomize.toolkit.fluxcd.io/prune", "disabled");
+
+pub(super) struct Flux;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Kustomization,
+    HelmRelease,
+}
+
+impl Kind {
+    fn of(kind: &GroupKind) -> Option<Self> {
+        match (kind.group.as_str(), kind.kind.as_str()) {
+            ("kustomize.toolkit.fluxcd.io", "Kustomization") => Some(Self::Kustomization),
+            ("helm.toolkit.fluxcd.io", "HelmRelease") => Some(Self::HelmRelease),
+            _ => None,
+        }
     }
+}
+
+impl Integration for Flux {
+    fn deploys_as(&self) -> &'static [&'static str] {
+        &["kustomize-controller"]
+    }
+
+    fn has_keep_mark(&self, _: &GroupKind, object: &ObjectMeta) -> bool {
+        is_kept(object)
+    }
+
+    /// Has Flux mark the data that it creates, so it leaves that behind.
+    fn adapt(&self, kind: &GroupKind, body: &mut Map<String, Value>) {
+        let opts_out = || {
+            annotations(body).get(DELETION_ANNOTATION).is_some_and(|word| word.trim().eq_ignore_ascii_case("delete"))
+        };
+        let (list, addition) = match Kind::of(kind) {
+            Some(Kind::Kustomization) => ("patches", mark(KEEP.0, KEEP.1)),
+            // A new post-renderer makes Helm upgrade a running release.
+            Some(Kind::HelmRelease) if !opts_out() => {
+                ("postRenderers", json!({"kustomize": {"patches": [mark(helm::KEEP.0, helm::KEEP.1)]}}))
+            }
+            _ => return,
+        };
+        let Some(spec) = body.get_mut("spec").and_then(Value::as_object_mut) else { return };
+        match spec.entry(list).or_insert(Value::Null) {
+            Value::Array(list) if !list.contains(&addition) => list.push(addition),
+            none @ Value::Null => *none = json!([addition]),
+            _ => {}
+        }
+    }
+
+    fn warnings(&self, id: &ObjectId, manifest: &Value) -> Vec<&'static str> {
+        let Some(kind) = Kind::of(&id.group_kind()) else { return Vec::new() };
+        let spec = &manifest["spec"];
+    let surprises = [
+        (spec["suspend"] == true, "is suspended, so a new leader runs nothing for it: remove spec.suspend"),
+        (
+            spec["kubeConfig"].is_object(),
+            "applies to another cluster, where a move neither ends its pods nor waits for them: use the MultiCluster's \
+             apply.kubeConfig instead",
+        ),
+        (
+            spec["targetNamespace"].as_str().is_some_and(|target| target != id.namespace),
+            "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
+        ),
+        (
+            orphans(spec),
+            "leaves behind what it made. A move deletes its workloads all the same, and stalls at a custom resource \
+             that runs pods: set spec.deletionPolicy to Delete",
+        ),
+        (
+            kind == Kind::Kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),
+            "is ready once it is applied, whether or not its pods run: set spec.wait to true",
+        ),
+    ];
+        surprises.into_iter().filter_map(|(holds, warning)| holds.then_some(warning)).collect()
+    }
+
+    fn is_parent_kind(&self, kind: &GroupKind) -> bool {
+        Kind::of(kind).is_some()
+    }
+
+    fn tracking(&self, id: &ObjectId, object: &Value) -> Option<Tracking> {
+        let (spec, status) = (&object["spec"], &object["status"]);
+        let named = |name, namespace| vec![(name, id.name.clone()), (namespace, id.namespace.clone())];
+        let tracking = match Kind::of(&id.group_kind()).filter(|_| !spec["kubeConfig"].is_object())? {
+            Kind::Kustomization => {
+                let labels = named("kustomize.toolkit.fluxcd.io/name", "kustomize.toolkit.fluxcd.io/namespace");
+                Tracking { keeps: is_kept, ..Tracking::new(id, "kustomize-controller", labels) }
+            }
+            Kind::HelmRelease => {
+                let labels = named("helm.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/namespace");
+                Tracking { keeps: helm::is_kept, ..Tracking::new(id, "helm-controller", labels) }
+            }
+        };
+        // An uninstall takes the inventory away.
+        let has_inventory = status["inventory"].is_object() || object["metadata"]["deletionTimestamp"].is_string();
+        // Flux writes the inventory only after it has applied everything.
+        let may_lag = !status["inventory"].is_object()
+            || (condition(object, "Ready") != Some("True") && spec["prune"] != false);
+        let tracking = Tracking { inventory: has_inventory.then(|| inventory(object).collect()), may_lag, ..tracking };
+        let places = inventory(object).map(|listed| (listed.group_kind(), listed.namespace));
+        Some(tracking.in_namespace(spec["targetNamespace"].as_str()).in_places(places))
+    }
+
+    fn awaits_install(&self, (kind, object): Typed<'_>) -> bool {
+        let status = &object["status"];
+        let was_deployed = |release: &Value| release["status"] == "deployed" || release["status"] == "superseded";
+        match Kind::of(kind) {
+            Some(Kind::Kustomization) => status["inventory"].is_null(),
+            Some(Kind::HelmRelease) => !items(&status["history"]).any(was_deployed),
+            None => false,
+        }
+    }
+}
+
+fn is_kept(object: &ObjectMeta) -> bool {
+    annotation(object, KEEP.0).is_some_and(|word| word.trim().eq_ignore_ascii_case(KEEP.1))
+}
+
+fn orphans(spec: &Value) -> bool {
+    match spec["deletionPolicy"].as_str() {
+        None | Some("MirrorPrune") => spec["prune"] == false,
+        Some(policy) => policy == "Orphan",
+    }
+}
+
+/// An entry reads `NAMESPACE_NAME_GROUP_KIND`; roles may have more underscores, and are skipped.
+fn inventory(object: &Value) -> impl Iterator<Item = ObjectId> {
+    items(&object["status"]["inventory"]["entries"]).filter_map(|entry| {
+        let parts: Vec<&str> = entry["id"].as_str()?.split('_').collect();
+        let [namespace, name, group, kind] = <[&str; 4]>::try_from(parts).ok()?;
+        let is_valid = (namespace.is_empty() || is_dns_label(namespace)) && is_dns_name(name);
+        is_valid.then(|| ObjectId::new(group, kind, namespace, name))
+    })
 }
 
 /// A patch of kustomize, which ignores its kind and name if it has a target.
@@ -41,47 +158,6 @@ fn mark(key: &str, value: &str) -> Value {
     json!({"patch": patch.to_string(), "target": target})
 }
 
-/// Settings with which a move does not go as people expect.
-pub(crate) fn surprises(object: &PlannedObject) -> Vec<ParseWarning> {
-    let is_kustomization = match Maker::of_kind(&object.id.group_kind()) {
-        Some(Maker::Kustomization) => true,
-        Some(Maker::HelmRelease) => false,
-        _ => return Vec::new(),
-    };
-    let manifest = object.manifest();
-    let spec = &manifest["spec"];
-    let orphans = match spec["deletionPolicy"].as_str() {
-        None | Some("MirrorPrune") => spec["prune"] == false,
-        Some(policy) => policy == "Orphan",
-    };
-    let surprises = [
-        (spec["suspend"] == true, "is suspended, so a new leader runs nothing for it: remove spec.suspend"),
-        (
-            spec["kubeConfig"].is_object(),
-            "applies to another cluster, where a move neither ends its pods nor waits for them: use the MultiCluster's \
-             apply.kubeConfig instead",
-        ),
-        (
-            spec["targetNamespace"].as_str().is_some_and(|target| target != object.id.namespace),
-            "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
-        ),
-        (
-            orphans,
-            "leaves behind what it made. A move deletes its workloads all the same, and stalls at a custom resource \
-             that runs pods: set spec.deletionPolicy to Delete",
-        ),
-        (
-            is_kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),
-            "is ready once it is applied, whether or not its pods run: set spec.wait to true",
-        ),
-    ];
-    let warning = |(_, what)| {
-        let message = format!("{} {what}", object.id);
-        ParseWarning { place: object.place.clone(), line: object.place.line, message }
-    };
-    surprises.into_iter().filter(|(holds, _)| *holds).map(warning).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -90,7 +166,7 @@ mod tests {
     fn a_release_can_do_without_the_post_renderer() {
         let kind = GroupKind { group: "helm.toolkit.fluxcd.io".into(), kind: "HelmRelease".into() };
         let mut body = json!({"metadata": {"annotations": {DELETION_ANNOTATION: "delete"}}, "spec": {}});
-        keep_data(&kind, body.as_object_mut().unwrap());
+        Flux.adapt(&kind, body.as_object_mut().unwrap());
         assert_eq!(body["spec"], json!({}));
     }
 
@@ -98,9 +174,17 @@ mod tests {
     fn data_is_marked_once_and_after_the_patches_of_people() {
         let kind = GroupKind { group: "kustomize.toolkit.fluxcd.io".into(), kind: "Kustomization".into() };
         let mut body = Map::from_iter([("spec".to_owned(), json!({"patches": [{"patch": "own"}]}))]);
-        keep_data(&kind, &mut body);
-        keep_data(&kind, &mut body);
+        Flux.adapt(&kind, &mut body);
+        Flux.adapt(&kind, &mut body);
         let ours = mark("kustomize.toolkit.fluxcd.io/prune", "disabled");
         assert_eq!(body["spec"]["patches"], json!([{"patch": "own"}, ours]));
+    }
+
+    #[test]
+    fn workloads_are_looked_for_where_the_inventory_has_some() {
+        let ids = ["shop_web_apps_Deployment", "notes_a__b__ConfigMap", "../x_web_apps_Deployment", "nonsense"];
+        let object = json!({"status": {"inventory": {"entries": ids.map(|id| json!({"id": id}))}}});
+        let id = ObjectId::new("kustomize.toolkit.fluxcd.io", "Kustomization", "default", "db");
+        assert_eq!(Vec::from_iter(Flux.tracking(&id, &object).unwrap().namespaces), ["default", "shop"]);
     }
 }

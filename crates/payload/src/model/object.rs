@@ -41,7 +41,25 @@ pub struct GroupKind {
     pub kind: String,
 }
 
+impl GroupKind {
+    pub(crate) fn new(group: &str, kind: &str) -> Self {
+        Self { group: group.into(), kind: kind.into() }
+    }
+
+    pub(crate) fn is(&self, group: &str, kind: &str) -> bool {
+        self.group == group && self.kind == kind
+    }
+}
+
 impl ObjectId {
+    pub(crate) fn new(group: &str, kind: &str, namespace: &str, name: &str) -> Self {
+        Self { group: group.into(), kind: kind.into(), namespace: namespace.into(), name: name.into() }
+    }
+
+    pub(crate) fn is(&self, group: &str, kind: &str) -> bool {
+        self.group == group && self.kind == kind
+    }
+
     /// Group and kind alone.
     pub fn group_kind(&self) -> GroupKind {
         GroupKind { group: self.group.clone(), kind: self.kind.clone() }
@@ -92,7 +110,11 @@ pub struct Manifest {
 
 /// The annotations that an object is written with.
 pub(crate) fn annotations(body: &Map<String, Value>) -> BTreeMap<String, String> {
-    let all = body.get("metadata").and_then(|metadata| metadata["annotations"].as_object());
+    texts(body, "annotations")
+}
+
+fn texts(body: &Map<String, Value>, field: &str) -> BTreeMap<String, String> {
+    let all = body.get("metadata").and_then(|metadata| metadata[field].as_object());
     let texts = all.into_iter().flatten();
     texts.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
 }
@@ -113,7 +135,28 @@ pub(crate) fn pod_id(metadata: &ObjectMeta) -> ObjectId {
     ObjectId { group: String::new(), kind: "Pod".into(), namespace, name }
 }
 
-/// Of DNS. Anybody may have written it, and it becomes part of a path.
+/// Allows only DNS label characters: untrusted names go into URLs.
 pub(crate) fn is_dns_label(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+}
+
+pub(crate) fn is_dns_name(name: &str) -> bool {
+    name.split('.').all(is_dns_label)
+}
+
+pub(crate) fn annotation<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+    object.annotations.as_ref()?.get(key).map(String::as_str)
+}
+
+pub(crate) fn label<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+    object.labels.as_ref()?.get(key).map(String::as_str)
+}
+
+/// The labels and annotations of a manifest.
+pub(crate) fn marks(body: &Map<String, Value>) -> ObjectMeta {
+    ObjectMeta {
+        labels: Some(texts(body, "labels")),
+        annotations: Some(annotations(body)),
+        ..ObjectMeta::default()
+    }
 }

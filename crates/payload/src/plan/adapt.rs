@@ -3,12 +3,14 @@
 use flagship_k8s_api::DELETION_ANNOTATION;
 use serde_json::{Map, Value, json};
 
-use crate::integrations::flux::keep_data;
-use crate::model::object::GroupKind;
+use crate::integrations;
+use crate::model::object::{GroupKind, marks};
+use crate::plan::retention::retention;
 
 /// Changes a manifest of this kind before it is written.
 pub(crate) fn adapt(kind: &GroupKind, body: &mut Map<String, Value>) {
-    crate::integrations::argo_cd::shield(kind, body);
+    protect_from_pruning(kind, body);
+    integrations::all().for_each(|one| one.adapt(kind, body));
     match (kind.group.as_str(), kind.kind.as_str()) {
         // The control plane fills in the rules, and takes them back again and again.
         ("rbac.authorization.k8s.io", "ClusterRole")
@@ -18,7 +20,7 @@ pub(crate) fn adapt(kind: &GroupKind, body: &mut Map<String, Value>) {
         }
         ("", "Secret") => encode_strings(body),
         ("apps", "StatefulSet") => keep_claims(body),
-        _ => keep_data(kind, body),
+        _ => {}
     }
 }
 
@@ -61,6 +63,19 @@ pub(crate) fn gives_up_claims(spec: &Value) -> bool {
     spec["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] == "Delete" && !may_go
 }
 
+/// Also for a StatefulSet: GitOps tools spare its PVCs for as long as it exists.
+fn protect_from_pruning(kind: &GroupKind, body: &mut Map<String, Value>) {
+    let marks = marks(body);
+    if let Some(metadata) = body.get_mut("metadata")
+        && (retention(kind, &marks).is_some() || kind.is("apps", "StatefulSet"))
+        && matches!(metadata["annotations"], Value::Null | Value::Object(_))
+    {
+        for (key, value) in integrations::all().filter_map(|one| one.prune_protection(&marks)) {
+            metadata["annotations"][key] = value.into();
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,6 +84,25 @@ mod tests {
         let Value::Object(mut body) = body else { panic!("{body}") };
         adapt(&GroupKind { group: group.into(), kind: kind.into() }, &mut body);
         Value::Object(body)
+    }
+
+    #[test]
+    fn data_is_protected_from_pruning_and_kept_for_the_same_reason() {
+        use crate::model::retention::Stay;
+        let (options, instance) = ("argocd.argoproj.io/sync-options", "app.kubernetes.io/instance");
+        let written = |group, kind, label: &str, notes: Value| {
+            let body =
+                adapted(group, kind, json!({"metadata": {"labels": {label: "db"}, "annotations": notes}}));
+            let kept = retention(&GroupKind::new(group, kind), &marks(body.as_object().unwrap()));
+            (body["metadata"]["annotations"][options].clone(), kept)
+        };
+        let (pvc, ours) = ("PersistentVolumeClaim", "Prune=false,Delete=false,By=flagship");
+        assert_eq!(written("", pvc, instance, Value::Null), (json!(ours), Some(Stay::Data)));
+        assert_eq!(written("apps", "StatefulSet", instance, Value::Null), (json!(ours), None));
+        assert_eq!(written("", pvc, "app", Value::Null), (Value::Null, Some(Stay::Data)));
+        assert_eq!(written("", "Secret", instance, Value::Null), (Value::Null, None));
+        let marked = written("", "Secret", instance, json!({options: "Delete=false"}));
+        assert_eq!(marked, (json!(format!("{ours},Delete=false")), Some(Stay::Marked)));
     }
 
     #[test]

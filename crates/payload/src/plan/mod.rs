@@ -14,7 +14,7 @@ use kube::core::ApiResource;
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-use crate::integrations::flux::surprises;
+use crate::integrations;
 use crate::manifest::ParseWarning;
 use crate::model::catalog::Catalog;
 use crate::model::error::ApiError;
@@ -157,7 +157,8 @@ impl Plan {
         objects.sort_by_key(|object| object.stage);
         let autoscalers = objects.iter().filter(|object| is_autoscaler(&object.id.group_kind()));
         let autoscalers = autoscalers.cloned().collect();
-        let warnings = objects.iter().filter_map(ambiguous).chain(objects.iter().flat_map(surprises));
+        let warnings =
+            objects.iter().filter_map(ambiguous).chain(objects.iter().flat_map(integration_warnings));
         let warnings = warnings.chain(objects.iter().filter_map(threshold::invalid)).collect();
         Ok(Self { owner, reach, objects, made_kinds, autoscalers, warnings })
     }
@@ -357,6 +358,17 @@ pub(crate) fn is_autoscaler(kind: &GroupKind) -> bool {
         (kind.group.as_str(), kind.kind.as_str()),
         ("autoscaling", "HorizontalPodAutoscaler") | ("keda.sh", "ScaledObject")
     )
+}
+
+fn integration_warnings(object: &PlannedObject) -> Vec<ParseWarning> {
+    if !object.id.is_custom_resource() {
+        return Vec::new();
+    }
+    let (id, place, manifest) = (&object.id, &object.place, object.manifest());
+    let warnings = integrations::all().flat_map(|one| one.warnings(id, &manifest));
+    warnings
+        .map(|what| ParseWarning { place: place.clone(), line: place.line, message: format!("{id} {what}") })
+        .collect()
 }
 
 #[cfg(test)]

@@ -127,7 +127,7 @@ fn an_object_says_itself_whether_it_stays() {
     let of = |kind: &str, key: &str, value: &str| {
         let (kind, group) = kind.split_once('.').unwrap_or((kind, ""));
         let kind = GroupKind { group: group.into(), kind: kind.into() };
-        retention(&kind, &[(key.to_owned(), value.to_owned())].into())
+        retention(&kind, &serde_json::from_value(json!({"annotations": {key: value}})).unwrap())
     };
     let own = "kube-vip.io/deletion";
     assert_eq!(of("PersistentVolumeClaim", "a", "b"), Some(Stay::Data));

@@ -13,7 +13,6 @@ use crate::model::pod_template::runs_something;
 use crate::model::stage::{Stage, is_custom_resource};
 use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
-use crate::plan::retention::retention;
 use crate::preflight::obstacle::{Check, Obstacle};
 
 impl Cluster {
@@ -40,7 +39,7 @@ impl Cluster {
         let is_workload = Stage::of(&kind) == Stage::Workload;
         let may_run = is_workload || (is_custom_resource(&kind) && !id.namespace.is_empty());
         // A retained workload is meant to run in several clusters.
-        if !may_run || retention(&kind, &object.annotations()).is_some() {
+        if !may_run || object.retention().is_some() {
             return Ok(None);
         }
         let Some(live) = permitted(self.read(object).await)?.flatten() else { return Ok(None) };

@@ -6,6 +6,7 @@ use flagship_k8s_api::GateKey;
 use serde_json::Value;
 
 use crate::client::cluster::{Cluster, concurrently};
+use crate::integrations;
 use crate::model::catalog::Catalog;
 use crate::model::error::ApiError;
 use crate::model::object::{GroupKind, ObjectId};
@@ -85,9 +86,7 @@ impl Cluster {
         };
         let group_kind = GroupKind { group: gate.group.clone(), kind: gate.kind.clone() };
         let live = serde_json::to_value(&live).unwrap_or(Value::Null);
-        if (gate.group.as_str(), gate.kind.as_str()) == ("cluster.x-k8s.io", "Cluster")
-            && let Some(why) = out_of_service(&live)
-        {
+        if let Some(why) = integrations::all().find_map(|one| one.closes_gate((&group_kind, &live))) {
             return Ok(Some(format!("{id} {why}")));
         }
         Ok(match assess(&group_kind, &live) {
@@ -108,38 +107,9 @@ impl Cluster {
     }
 }
 
-/// Of a Cluster of Cluster API. Since v1beta2 it has no condition `Ready`, so kstatus calls even a dead one ready.
-fn out_of_service(cluster: &Value) -> Option<&'static str> {
-    if cluster["spec"]["paused"] == true
-        || cluster["metadata"]["annotations"]["cluster.x-k8s.io/paused"].is_string()
-    {
-        return Some("is paused");
-    }
-    let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
-    let is_up = conditions
-        .any(|one| (one["type"] == "Available" || one["type"] == "Ready") && one["status"] == "True");
-    (!is_up).then_some("is not available")
-}
-
 fn api_version(gate: &GateKey) -> String {
     match gate.group.as_str() {
         "" => gate.version.clone(),
         group => format!("{group}/{}", gate.version),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_cluster_serves_while_it_is_available_and_not_paused() {
-        let cluster = |paused: bool, available: &str| json!({"spec": {"paused": paused}, "status": {"conditions": [{"type": "Available", "status": available}]}});
-        assert_eq!(out_of_service(&cluster(false, "True")), None);
-        assert_eq!(out_of_service(&cluster(true, "True")), Some("is paused"));
-        assert_eq!(out_of_service(&cluster(false, "Unknown")), Some("is not available"));
-        assert_eq!(out_of_service(&json!({})), Some("is not available"));
     }
 }

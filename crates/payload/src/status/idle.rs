@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::client::cluster::Cluster;
+use crate::integrations;
 use crate::model::error::ApiError;
 use crate::model::object::{ObjectId, is_dns_label};
 
@@ -10,10 +11,8 @@ use crate::model::object::{ObjectId, is_dns_label};
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
 pub(crate) fn is_paused(live: &Value) -> bool {
-    let annotations = &live["metadata"]["annotations"];
     ["suspend", "suspended", "paused"].iter().any(|field| live["spec"][field] == true)
-        || annotations["crossplane.io/paused"] == "true"
-        || annotations["cluster.x-k8s.io/paused"].is_string()
+        || integrations::all().any(|one| one.is_paused(live))
 }
 
 pub(crate) fn is_scaled_to_zero(live: &Value) -> bool {

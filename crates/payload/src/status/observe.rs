@@ -13,7 +13,7 @@ use crate::inventory::entries::{Entry, Inventory};
 use crate::inventory::progress::{Found, Progress, Tracker};
 use crate::model::catalog::{Catalog, resource_of};
 use crate::model::error::ApiError;
-use crate::model::object::{GroupKind, ObjectId};
+use crate::model::object::{GroupKind, ObjectId, annotation};
 use crate::model::owner::{Owner, Reach};
 use crate::plan::retention::retention;
 use crate::status::readiness::{Readiness, assess};
@@ -210,12 +210,11 @@ impl Cluster {
                 if !self.made(&metadata, &label) && !is_restored() {
                     continue;
                 }
-                let annotations = metadata.annotations.unwrap_or_default();
-                if let Some(why) = retention(kind, &annotations) {
+                if let Some(why) = retention(kind, &metadata) {
                     found.stayed.insert(id, why);
                     continue;
                 }
-                let term = annotations.get(TERM_ANNOTATION).and_then(|term| term.parse().ok());
+                let term = annotation(&metadata, TERM_ANNOTATION).and_then(|term| term.parse().ok());
                 found.term = found.term.max(Term(term.unwrap_or(0)));
                 let deleting = metadata.deletion_timestamp.is_some();
                 let state = if deleting { ObjectState::Deleting } else { ObjectState::Applied };

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::integrations::tracking::Maker;
+use crate::integrations;
 use crate::model::object::GroupKind;
 
 /// How far an object is.
@@ -29,6 +29,7 @@ pub fn assess(kind: &GroupKind, object: &Value) -> Readiness {
     {
         return waiting(format!("generation {now} has not been looked at (only {seen})"));
     }
+    let expected = || integrations::all().flat_map(|one| one.ready_conditions((kind, object)));
     match (kind.group.as_str(), kind.kind.as_str()) {
         ("apps", "Deployment") => deployment(object),
         ("apps", "StatefulSet") => stateful_set(object),
@@ -42,33 +43,24 @@ pub fn assess(kind: &GroupKind, object: &Value) -> Readiness {
         },
         ("", "Service") => service(object),
         ("apiextensions.k8s.io", "CustomResourceDefinition") => crd(status),
-        // Older versions of kro have the second.
-        _ if will_say_ready(kind, object) => {
-            match condition(status, "Ready").or(condition(status, "InstanceSynced")) {
-                None => waiting(match condition(status, "Synced") {
-                    Some(synced) if synced["status"] == "False" => message(synced),
-                    _ => "its controller has not looked at it".into(),
-                }),
-                Some(ready)
-                    if ready["observedGeneration"].as_i64().is_some_and(|seen| Some(seen) < generation) =>
-                {
-                    waiting("its controller has not looked at the last change")
-                }
-                Some(synced) if synced["type"] != "Ready" && synced["status"] != "True" => {
-                    waiting(message(synced))
-                }
-                Some(_) => by_conditions(status),
+        // For kstatus an object without a status is ready, as many never get one. These always do.
+        _ if expected().next().is_some() => match expected().find_map(|which| condition(status, which)) {
+            None => waiting(match condition(status, "Synced") {
+                Some(synced) if synced["status"] == "False" => message(synced),
+                _ => "its controller has not looked at it".into(),
+            }),
+            Some(ready)
+                if ready["observedGeneration"].as_i64().is_some_and(|seen| Some(seen) < generation) =>
+            {
+                waiting("its controller has not looked at the last change")
             }
-        }
+            Some(synced) if synced["type"] != "Ready" && synced["status"] != "True" => {
+                waiting(message(synced))
+            }
+            Some(_) => by_conditions(status),
+        },
         _ => by_conditions(status),
     }
-}
-
-/// For kstatus an object without a status is ready, as many never get one. Those of kro and Crossplane always do, and say in
-/// the condition which generation they speak of.
-fn will_say_ready(kind: &GroupKind, object: &Value) -> bool {
-    let is_composite = object["spec"]["crossplane"].is_object();
-    is_composite || matches!(Maker::of(kind, object), Some(Maker::KroInstance | Maker::CrossplaneClaim))
 }
 
 fn waiting(why: impl Into<String>) -> Readiness {

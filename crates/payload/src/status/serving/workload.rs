@@ -4,7 +4,7 @@ use flagship_k8s_api::APPLIED_ANNOTATION;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::integrations::tracking::Maker;
+use crate::integrations;
 use crate::model::object::ObjectId;
 use crate::plan::threshold::Threshold;
 use crate::status::idle::{is_paused, is_scaled_to_zero};
@@ -214,7 +214,8 @@ pub(super) fn custom(id: &ObjectId, live: &Value, dependents: &[(ObjectId, Value
         parent.count(Pods { desired: 1, available: 0, is_current: false }, threshold);
         parent.detail = "it has no pods and no status: check that its operator runs".into();
     } else {
-        let lacks_pods = !parent.ready && (wants_pods(&live["spec"]) || is_uninstalled_release(id, live));
+        let awaits_install = integrations::all().any(|one| one.awaits_install((&id.group_kind(), live)));
+        let lacks_pods = !parent.ready && (wants_pods(&live["spec"]) || awaits_install);
         parent.uncertain = threshold.is_none() && !lacks_pods;
     }
     parent.excuse(is_paused(live) || is_scaled_to_zero(live), threshold);
@@ -235,17 +236,6 @@ fn reported_pods(live: &Value, is_current: bool) -> Option<Pods> {
 fn wants_pods(spec: &Value) -> bool {
     let count = spec["instances"].as_u64().or(spec["replicas"].as_u64());
     count.is_some_and(|count| count > 0) && spec["partitions"].is_null()
-}
-
-/// Whether Flux has yet to install it, so that its workloads are missing.
-fn is_uninstalled_release(id: &ObjectId, live: &Value) -> bool {
-    let status = &live["status"];
-    let was_deployed = |release: &Value| release["status"] == "deployed" || release["status"] == "superseded";
-    match Maker::of_kind(&id.group_kind()) {
-        Some(Maker::Kustomization) => status["inventory"].is_null(),
-        Some(Maker::HelmRelease) => !super::each(&status["history"]).any(was_deployed),
-        _ => false,
-    }
 }
 
 /// Ignores objects that may not want pods if any other does: a Certificate that is not ready must not stop a Deployment.
