@@ -26,6 +26,9 @@ const OTHER_FILES: [&str; 6] = [
 const OTHER_WORDS: &[&str] = &[
     "ClusterIP",
     "LoadBalancer",
+    "Local",
+    "NodePort",
+    "PersistentVolume",
     "Namespace",
     "Pod",
     "StorageClass",

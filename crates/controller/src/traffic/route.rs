@@ -8,7 +8,7 @@ use flagship_k8s_api::Follow;
 use flagship_node::{Snapshot, State};
 use flagship_types::{MemberName, PeerAddress, Role};
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::{Service, ServicePort};
+use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
 
@@ -88,7 +88,8 @@ impl Route<'_> {
             },
         };
         let service = &self.follow.service;
-        let outcome = self.doubts().and(outcome).map(|place| format!("Service {service} leads to {place}"));
+        let outcome = self.traffic_policy().and(self.doubts()).and(outcome);
+        let outcome = outcome.map(|place| format!("Service {service} leads to {place}"));
         (slices::marked(wanted, self.identity, service, leader), outcome)
     }
 
@@ -114,13 +115,35 @@ impl Route<'_> {
             return Err(self.astray("ServiceCannotFollow", problem));
         }
         let ports = spec.ports.as_deref().unwrap_or_default();
-        let is_headless = spec.cluster_ip.as_ref().is_some_and(|address| address.parse::<IpAddr>().is_err());
-        if is_headless && ports.iter().any(|port| slices::target(port) != port.port) {
+        if is_headless(spec) && ports.iter().any(|port| slices::target(port) != port.port) {
             let problem =
                 "is headless, so nothing translates its ports: make each port and its targetPort equal";
             return Err(self.astray("ServiceCannotFollow", problem));
         }
         Ok(ports)
+    }
+
+    /// Under a Local policy kube-proxy uses only endpoints on its own node, and another cluster's address is on none. The
+    /// slices are written regardless: they serve the traffic that the policy does not cover, and the leader's own nodes.
+    fn traffic_policy(&self) -> Result<(), Astray> {
+        let Some(spec) = self.service.and_then(|service| service.spec.as_ref()) else { return Ok(()) };
+        let is_local = |policy: &Option<String>| policy.as_deref() == Some("Local");
+        let is_exposed = matches!(spec.type_.as_deref(), Some("NodePort" | "LoadBalancer"))
+            || spec.external_ips.as_ref().is_some_and(|addresses| !addresses.is_empty());
+        let (field, traffic) = if is_headless(spec) {
+            // kube-proxy ignores such a Service.
+            return Ok(());
+        } else if is_local(&spec.internal_traffic_policy) {
+            ("internalTrafficPolicy", "to its cluster IP")
+        } else if is_exposed && is_local(&spec.external_traffic_policy) {
+            ("externalTrafficPolicy", "from outside the cluster")
+        } else {
+            return Ok(());
+        };
+        let problem = format!(
+            "has {field}: Local, so traffic {traffic} is dropped while the payload runs in another cluster: set it to Cluster"
+        );
+        Err(self.astray("ServiceCannotFollow", &problem))
     }
 
     fn local_for(&self, leader: &str) -> Option<&str> {
@@ -219,6 +242,10 @@ impl Route<'_> {
     fn astray(&self, reason: &'static str, problem: &str) -> Astray {
         Astray { reason, message: format!("Service {} {problem}", self.follow.service) }
     }
+}
+
+fn is_headless(spec: &ServiceSpec) -> bool {
+    spec.cluster_ip.as_ref().is_some_and(|address| address.parse::<IpAddr>().is_err())
 }
 
 #[cfg(test)]

@@ -104,3 +104,35 @@ async fn other_writers_of_endpoints_are_named() {
     site.service["selector"] = json!({"app": "web"});
     assert_eq!(site.under(Some("sheffield")).await, "ServiceCannotFollow");
 }
+
+#[tokio::test]
+async fn a_local_traffic_policy_is_refused_and_the_endpoints_still_follow() {
+    let external = |more: Value| ("externalTrafficPolicy", more);
+    for (policy, more) in [
+        ("internalTrafficPolicy", json!({})),
+        external(json!({"type": "NodePort"})),
+        external(json!({"type": "LoadBalancer"})),
+        external(json!({"externalIPs": ["192.0.2.80"]})),
+    ] {
+        let mut site = Site::new();
+        site.service.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        site.service[policy] = json!("Cluster");
+        assert_eq!(site.under(Some("sheffield")).await, "192.0.2.2:30080");
+        site.service[policy] = json!("Local");
+        assert_eq!(site.under(Some("newyork")).await, "10.0.0.5:8080 ServiceCannotFollow", "{more}");
+        assert_eq!(site.under(Some("sheffield")).await, "192.0.2.2:30080 ServiceCannotFollow", "{more}");
+    }
+}
+
+#[tokio::test]
+async fn a_traffic_policy_that_kube_proxy_ignores_is_accepted() {
+    for mut service in [
+        json!({"clusterIP": "None", "internalTrafficPolicy": "Local"}),
+        json!({"type": "ClusterIP", "externalTrafficPolicy": "Local"}),
+        json!({"trafficDistribution": "PreferSameNode"}),
+    ] {
+        service["ports"] = json!([{"port": 80}]);
+        let mut site = Site { service, ..Site::new() };
+        assert_eq!(site.under(Some("sheffield")).await, "192.0.2.2:80");
+    }
+}
