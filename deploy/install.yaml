@@ -76,6 +76,10 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [ingressclasses]
     verbs: [get]
+  # Whether a PVC with a volumeName would bind here.
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get]
   # The preflight, which also lists nodes: with a node autoscaler, missing capacity is only a warning.
   - apiGroups: [""]
     resources: [configmaps]

@@ -57,9 +57,13 @@ fn payloads_on_a_real_control_plane() {
         case!(others::what_comes_along_is_no_reason_to_refuse);
         case!(webhooks::a_slow_webhook_is_waited_for_and_a_dead_one_holds_up_nothing);
         case!(fitness::what_would_not_run_is_known_before);
+        case!(fitness::missing_secrets_are_named_with_their_severity);
+        case!(fitness::a_pvc_needs_the_volume_that_it_names);
+        case!(fitness::a_reference_that_may_not_be_read_is_a_warning);
         case!(fitness::what_could_not_be_stopped_is_known_before);
         case!(stop_trial::covers_every_workload_and_no_foreign_pod);
         case!(fitness::images_are_pulled_beforehand);
+        case!(fitness::images_are_pulled_with_the_workloads_account_and_placement);
         case!(kills::nothing_is_orphaned_by_a_kill_at_any_moment);
         case!(serving::custom_resources_are_judged_by_their_dependents);
         case!(preflight::counts_default_requests_foreign_pods_and_retained_volumes);

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use flagship_k8s_api::MultiClusterStatus;
 use flagship_payload::{
     ApiError, CALL_TIMEOUT, Check, IGNORE_PREFLIGHT_ANNOTATION, Inventory, Obstacle, Owner, Severity,
 };
@@ -57,6 +58,13 @@ fn is_successor(one: &Located) -> bool {
         && one.object.status.as_ref().is_some_and(|status| !status.leading && status.inventory.is_empty())
 }
 
+/// Another check repeats the warnings that fit into the member's conditions.
+fn is_unreported_reference(obstacle: &Obstacle, status: &MultiClusterStatus) -> bool {
+    let is_reported =
+        || status.conditions.iter().any(|condition| condition.message.contains(&obstacle.cause));
+    obstacle.is_unresolved_reference() && (obstacle.severity > Severity::Warning || !is_reported())
+}
+
 async fn obstacles(cluster: &Cluster, one: &Located) -> Result<Vec<Obstacle>, ApiError> {
     let (spec, mut found) = (&one.object.spec, Vec::new());
     // Only the daemon can reach a remote cluster.
@@ -75,19 +83,21 @@ async fn obstacles(cluster: &Cluster, one: &Located) -> Result<Vec<Obstacle>, Ap
         if is_successor(one) {
             let checked =
                 cluster.examine(&plan, Term::NONE, true, &flagship_payload::Progress::default()).await;
-            // Admission may depend on who asks, so the daemon's own result counts for it.
+            // Admission may depend on who asks, so the daemon's own result counts for it. References do not.
             found.extend(
                 cluster
                     .preflight_start(&plan, &checked)
                     .await?
                     .into_iter()
-                    .filter(|one| one.check != Check::Admission),
+                    .filter(|one| one.check != Check::Admission || is_unreported_reference(one, status)),
             );
         }
     }
     let ignored = one.object.annotations().get(IGNORE_PREFLIGHT_ANNOTATION).map_or("", String::as_str);
     // An override lets a move begin, but makes no stop finish.
-    let is_overridden = |check: Check| matches!(check, Check::Nodes | Check::Quota) && check.is_in(ignored);
+    let is_overridden = |check: Check| {
+        matches!(check, Check::Admission | Check::Nodes | Check::Quota) && check.is_in(ignored)
+    };
     for obstacle in found.iter_mut().filter(|obstacle| is_overridden(obstacle.check)) {
         obstacle.severity = Severity::Warning;
     }

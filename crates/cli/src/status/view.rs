@@ -14,7 +14,7 @@ use crate::hints::Hints;
 use crate::liveness::Renewal;
 use crate::workloads::Workloads;
 
-pub(super) use compose::MILD;
+use compose::MILD;
 
 /// What a cluster answered.
 pub(crate) struct Answer {
@@ -105,7 +105,7 @@ impl FleetView {
     pub(crate) fn has_trouble(&self) -> bool {
         let is_unwell = |member: &MemberView| {
             member.seen.as_ref().is_some_and(|seen| seen.state != "Alive")
-                || member.conditions.iter().any(|one| !MILD.contains(&one.reason.as_str()))
+                || member.conditions.iter().any(|one| !one.is_mild())
         };
         // Without the leader's status nobody has seen the payload serve.
         self.leaders.is_empty()
@@ -241,6 +241,13 @@ pub(crate) struct ConditionView {
     pub(crate) reason: String,
     /// Why, in a sentence.
     pub(crate) message: String,
+}
+
+impl ConditionView {
+    /// Whether it is only a warning.
+    pub(crate) fn is_mild(&self) -> bool {
+        MILD.contains(&self.reason.as_str()) || (self.kind == "Ready" && self.status == "True")
+    }
 }
 
 /// One thing that happened.

@@ -7,7 +7,7 @@ use flagship_types::Role;
 use jiff::Timestamp;
 
 use crate::api::happenings;
-use crate::api::lists::{names, objects};
+use crate::api::lists::{clauses, names, objects};
 use crate::api::reasons;
 use crate::api::request::Reachability;
 use crate::api::status_writer::Condition;
@@ -15,6 +15,7 @@ use crate::conditions::obstacle::keeps_out;
 use crate::conditions::view::{View, clock};
 use crate::payload::gates::Gates;
 use crate::payload::hooks::keys::HOOK_SECRET_MISSING;
+use crate::payload::preflight::findings::MAX_WARNINGS;
 use crate::payload::progress::{Activity, Validity};
 use crate::payload::serving::NOT_READY_IN_TIME;
 
@@ -162,9 +163,13 @@ pub(crate) fn ready(
     {
         return Condition::new(which, false, HOOK_SECRET_MISSING, missing.message.clone());
     }
-    let worth_a_look = |doubt: Option<&String>| {
-        let doubt = doubt.or(missing_key.map(|missing| &missing.message));
-        doubt.map(|doubt| format!(". Worth a look: {doubt}")).unwrap_or_default()
+    let worth_a_look = |doubts: Vec<&String>| {
+        let all = Vec::from_iter(doubts.into_iter().chain(missing_key.map(|missing| &missing.message)));
+        if all.is_empty() {
+            String::new()
+        } else {
+            format!(". Worth a look: {}", clauses(&all, MAX_WARNINGS))
+        }
     };
     if let Some(reconciling) = reconciling {
         return Condition::new(which, false, &reconciling.reason, reconciling.message.clone());
@@ -173,7 +178,7 @@ pub(crate) fn ready(
         return Condition::new(which, true, "Suspended", suspended);
     }
     if view.leads() {
-        let message = format!("the payload runs here and is ready{}", worth_a_look(None));
+        let message = format!("the payload runs here and is ready{}", worth_a_look(Vec::new()));
         return Condition::new(which, true, "Leading", message);
     }
     if let Some(closed) = view.gates.closed() {
@@ -194,8 +199,8 @@ pub(crate) fn ready(
                 let times = lapse.times;
                 format!("the payload failed here {times} times in a row, so rank no longer moves it here: fix the cause and run flagship switchover")
             });
-            let doubt = barred.as_ref().or(view.progress.doubts.first());
-            let message = format!("standing by for {leader}{}", worth_a_look(doubt));
+            let doubts = barred.iter().chain(&view.progress.doubts).chain(&view.progress.warm_failures);
+            let message = format!("standing by for {leader}{}", worth_a_look(doubts.collect()));
             Condition::new(which, true, "Standby", message)
         }
         None => Condition::new(which, false, "NoLeader", view.waiting()),

@@ -108,7 +108,7 @@ fn is_failing(progress: &Progress) -> bool {
         // Volumes or nodes may be being provisioned. By default the preflight cannot see that other namespaces fill the nodes.
         true => {
             !["unbound immediate", "Insufficient", "Too many pods"].iter().any(|cause| reason.contains(cause))
-                && progress.doubts.is_empty()
+                && !progress.awaits_nodes
         }
         // A workload may crash until another one is up.
         false => {
@@ -173,6 +173,11 @@ mod tests {
             p.serving.pod_failure = Some("Unschedulable: 0/3 nodes are available: 3 Insufficient cpu".into());
         };
         assert_eq!(rank(full).await, Some(120), "an autoscaler may be adding a node");
+        let warned = |_, _: &mut _, p: &mut Progress| {
+            p.serving.pod_failure = Some("Unschedulable: untolerated taint".into());
+            p.doubts = vec!["a pull Secret does not exist".into()];
+        };
+        assert_eq!(rank(warned).await, Some(30), "only a warning about nodes excuses it");
         assert_eq!(rank(|s, _, p| p.serving.pod_failure = (s > 5).then(String::new)).await, Some(35));
         assert_eq!(rank(|s, _, p| p.serving.pod_failure = (s < 20).then(String::new)).await, Some(120));
         assert_eq!(rank(|s, _, p| p.serving.available = s % 10 == 0).await, Some(133), "a crash loop");

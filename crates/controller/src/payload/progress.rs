@@ -89,6 +89,10 @@ pub(crate) struct Progress {
     pub warnings: Vec<String>,
     /// What may keep it from running here once this member leads, as sentences.
     pub doubts: Vec<String>,
+    /// Whether one of the doubts is about nodes, which may still be added.
+    pub awaits_nodes: bool,
+    /// Why `spec.health.warm` does not pull some images, as sentences.
+    pub warm_failures: Vec<String>,
     /// Fields that others set back again and again, as sentences.
     pub fights: Vec<String>,
     /// The last failure, tried again.

@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use flagship_payload::Plan;
+use flagship_payload::{Check, Plan};
 use tokio::time::Instant;
 
 use crate::api::happenings::Happening;
@@ -39,6 +39,7 @@ impl Steps {
             return self.unfit(target, reason, &message);
         }
         self.doubt(findings.sentences());
+        self.report(|progress| progress.awaits_nodes = findings.concern(Check::Nodes));
         self.answered();
         self.valid(target);
         self.accepted();

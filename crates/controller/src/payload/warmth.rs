@@ -1,92 +1,84 @@
-//! Has a standby's nodes pull the payload's images beforehand, if `spec.health.warm` asks for it.
+//! Pre-pulls the payload's images on a standby with `spec.health.warm`, and reports the failures.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::MultiCluster;
-use flagship_node::{Directive, NodeHandle};
-use flagship_payload::{Cluster, Owner, Warmth};
+use flagship_node::Directive;
+use flagship_payload::Warmth;
 use kube::Api;
 use tokio::sync::watch;
 use tracing::debug;
 
-use crate::api::request::{Caller, Verb};
-use crate::daemon::context::Context;
-use crate::payload::connection::home;
-use crate::payload::discovery;
+use crate::api::happenings::Happening;
+use crate::api::lists::clauses;
+use crate::api::request::Verb;
+use crate::payload::preflight::findings::MAX_WARNINGS;
 use crate::payload::progress::Target;
+use crate::payload::step::Steps;
 
-/// How often the nodes are looked at: new ones come, and images are changed.
+/// The pause between rounds while no node pulls: nodes are added, and images change.
 const AGAIN: Duration = Duration::from_secs(300);
-/// The same while a node pulls, at first and later.
+/// The bounds of the pause while a node pulls. It grows with the age of the newest pull.
 const SOON: Duration = Duration::from_secs(5);
 const SLOW: Duration = Duration::from_secs(60);
 
 /// Runs for as long as it is polled.
-pub(crate) async fn keep_warm(
-    context: Arc<Context>,
-    (caller, cluster): (Caller, Cluster),
-    owner: Owner,
-    node: NodeHandle,
-    mut targets: watch::Receiver<Target>,
-) {
+pub(crate) async fn keep_warm(steps: Arc<Steps>, mut targets: watch::Receiver<Target>) {
     let mut warmth = Warmth::default();
-    let mut directive = node.directive();
+    let mut directive = steps.node.directive();
     // An earlier process, or time as a standby, may have left pods that pull.
     let mut is_clean = false;
-    let mut pause = SOON;
     loop {
         let target = targets.borrow_and_update().clone();
         let stands_by = *directive.borrow_and_update() == Directive::Absent;
         let is_wanted = target.settings.health.warm && stands_by;
-        let mut rests = true;
         if is_wanted || !is_clean {
-            // Whatever becomes of this round, it may leave pods behind.
-            is_clean = false;
-            let wanted = is_wanted.then_some(&target);
-            match round(&context, (&caller, &cluster), &owner, wanted, &mut warmth).await {
-                Ok(pulls) => {
-                    is_clean = !is_wanted;
-                    rests = !pulls;
-                }
-                Err(error) => {
-                    debug!(error, "cannot have the payload's images pulled now");
-                    // What is in the payload's way has to go soon.
-                    rests = is_wanted;
-                }
+            let result = round(&steps, is_wanted.then_some(&target), &mut warmth).await;
+            is_clean = !is_wanted && result.is_ok();
+            if let Err(error) = result {
+                debug!(%error, "cannot pull the payload's images now");
             }
         }
-        // A large image takes minutes.
-        pause = if rests { AGAIN } else { (pause * 2).clamp(SOON, SLOW) };
+        report(&steps, if is_wanted { warmth.failures() } else { Vec::new() });
+        let pause = match (is_wanted, is_clean) {
+            (true, _) => warmth.pulling_for().map_or(AGAIN, |age| age.clamp(SOON, SLOW)),
+            // Leftover pods use the payload's quota.
+            (false, false) => SLOW,
+            (false, true) => AGAIN,
+        };
         tokio::select! {
             changed = targets.changed() => if changed.is_err() { return std::future::pending().await },
-            // A payload that comes finds the room that they took.
+            // A promotion needs the capacity of the pulling pods.
             changed = directive.changed() => if changed.is_err() { return std::future::pending().await },
             () = tokio::time::sleep(pause) => {}
         }
     }
 }
 
+/// Without a `target` it only deletes pods. The standby's trial reports a payload that cannot be planned.
 async fn round(
-    context: &Context,
-    (caller, cluster): (&Caller, &Cluster),
-    owner: &Owner,
+    steps: &Steps,
     target: Option<&Target>,
     warmth: &mut Warmth,
-) -> Result<bool, String> {
-    let said = |error: &dyn std::fmt::Display| error.to_string();
+) -> Result<(), Box<dyn Error + Send + Sync>> {
     let plan = match target {
-        Some(target) => {
-            let texts = home(context).read_sources(&owner.namespace, &target.settings.sources).await;
-            let texts = texts.map_err(|error| said(&error))?;
-            let plan = cluster.plan(&texts, owner, discovery::reach(context)).await;
-            Some(plan.map_err(|error| said(&error))?)
-        }
+        Some(target) => Some(steps.checks.plan(target).await?),
         None => None,
     };
-    let objects: Api<MultiCluster> = Api::namespaced(context.client.clone(), &owner.namespace);
-    let object =
-        caller.call(Verb::Get, objects.get_metadata(&owner.name)).await.map_err(|error| said(&error))?;
+    let objects: Api<MultiCluster> = Api::namespaced(steps.context.client.clone(), &steps.owner.namespace);
+    let object = steps.caller.call(Verb::Get, objects.get_metadata(&steps.owner.name)).await?;
     let uid = object.metadata.uid.unwrap_or_default();
-    cluster.keep_warm(owner, &uid, plan.as_ref(), warmth).await.map_err(|error| said(&error))
+    steps.cluster.keep_warm(&steps.owner, &uid, plan.as_ref(), warmth).await?;
+    Ok(())
+}
+
+fn report(steps: &Steps, failures: Vec<String>) {
+    if !failures.is_empty() && steps.progress.borrow().warm_failures != failures {
+        steps
+            .happenings
+            .tell(Happening::warning("WarmFailed", clauses(&failures, MAX_WARNINGS)).event_only());
+    }
+    steps.report(|progress| progress.warm_failures = failures);
 }

@@ -56,13 +56,6 @@ impl PayloadWorker {
     ) -> AbortOnDrop {
         let forward = forward(steps.tracker.subscribe(), steps.progress.clone());
         let (cluster, node, tracker) = (steps.cluster.clone(), steps.node.clone(), steps.tracker.clone());
-        let warmth = keep_warm(
-            Arc::clone(&steps.context),
-            (steps.caller.clone(), cluster.clone()),
-            steps.owner.clone(),
-            node.clone(),
-            targets.clone(),
-        );
         let stops = try_to_stop(
             cluster,
             steps.owner.clone(),
@@ -76,6 +69,7 @@ impl PayloadWorker {
             look_after_keys(client, steps.caller.clone(), namespace, targets.clone(), steps.progress.clone());
         let steps = Arc::new(steps);
         let serving = Box::pin(monitor::run(Arc::clone(&steps), targets.clone()));
+        let warmth = Box::pin(keep_warm(Arc::clone(&steps), targets.clone()));
         let worker = Self { directive: steps.node.directive(), steps, targets };
         let task = async move {
             tokio::select! {

@@ -1,6 +1,7 @@
 //! What to apply and in which order, decided from the manifests and the cluster's kinds alone.
 
 pub(crate) mod adapt;
+pub(crate) mod creators;
 pub(crate) mod object;
 pub(crate) mod references;
 pub(crate) mod retention;

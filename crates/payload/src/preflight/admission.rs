@@ -1,18 +1,16 @@
-//! Whether a payload would run here. That the API server takes its objects says little: of a Deployment it looks at no pod
-//! before one is made. So a standby tries one pod of each workload, and looks for what the payload names.
+//! Whether a payload's pods would be admitted. The API server accepts a Deployment without looking at its pods, so a standby
+//! dry-runs one pod of each workload.
 
 use kube::api::{DynamicObject, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
 use crate::client::cluster::{Cluster, concurrently};
-use crate::model::catalog::resource_of;
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::model::pod_template::{pod_template, runs_something};
 use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
-use crate::plan::references::{Reference, missing_without};
 use crate::preflight::demand::Demand;
 use crate::preflight::hindrance::Hindrance;
 
@@ -23,17 +21,18 @@ const NOBODY: &str = "00000000-0000-0000-0000-000000000000";
 
 impl Cluster {
     /// Why the payload would not run here, by dry runs and reads. It need not be complete: what only its own controllers know
-    /// nobody can try.
+    /// nobody can try. [`Cluster::preflight_start`] also reports the findings that are no [`Hindrance`].
     ///
     /// # Errors
     /// The API server did not say; asking again may help.
     pub async fn would_run(&self, plan: &Plan) -> Result<Vec<Hindrance>, ApiError> {
         let (mut found, demands) = self.try_admission(plan).await?;
+        found.extend(self.check_references(plan).await?.hindrances);
         found.extend(self.capacity_hindrance(&demands).await);
         Ok(found)
     }
 
-    /// Dry-runs one pod of each workload and looks up the references. Also returns the pods as they were admitted.
+    /// Dry-runs one pod of each workload. Also returns the pods as they were admitted.
     pub(crate) async fn try_admission(&self, plan: &Plan) -> Result<(Vec<Hindrance>, Vec<Demand>), ApiError> {
         let pods =
             plan.objects().iter().map(|object| async move { (object, self.try_pod(plan, object).await) });
@@ -51,16 +50,15 @@ impl Cluster {
             };
             demands.extend(Demand::new(&object.id, &object.manifest(), admitted));
         }
-        let named = missing_without(plan).into_iter().map(|reference| self.look_for(reference)).collect();
-        for missing in concurrently(named).await {
-            found.extend(missing?);
-        }
-        found.sort_by_key(ToString::to_string);
         Ok((found, demands))
     }
 
     /// The admitted spec of the object's pods; `None` if it has none, or a dry run cannot tell.
-    async fn try_pod(&self, plan: &Plan, object: &PlannedObject) -> Result<Option<Value>, ApiError> {
+    pub(crate) async fn try_pod(
+        &self,
+        plan: &Plan,
+        object: &PlannedObject,
+    ) -> Result<Option<Value>, ApiError> {
         let Some(mut pod) = trial_pod(object) else { return Ok(None) };
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Pod"));
         let api = self.api(&resource, &object.id.namespace);
@@ -86,21 +84,6 @@ impl Cluster {
             }
             Err(error) if error.code() == 403 && plan.rules_over_pods(&object.id.namespace) => Ok(None),
             Err(error) => Err(error),
-        }
-    }
-
-    async fn look_for(&self, Reference { by, to }: Reference) -> Result<Option<Hindrance>, ApiError> {
-        let catalog = self.catalog().await?;
-        let api = self.api(&resource_of(&catalog, &to, "v1"), &to.namespace);
-        match self.find(&to, || api.get_metadata_opt(&to.name)).await {
-            Ok(Some(_)) => Ok(None),
-            Ok(None) => Ok(Some(Hindrance::Missing { by, what: to })),
-            Err(error) if error.is_transient() => Err(error),
-            // Without the right to look it may be there.
-            Err(error) => {
-                tracing::debug!(object = %to, %error, "cannot find out whether it is there");
-                Ok(None)
-            }
         }
     }
 }

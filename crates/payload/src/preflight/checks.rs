@@ -24,6 +24,7 @@ impl Cluster {
         let created: Vec<_> =
             actions().filter(|(_, action)| **action == Action::Create).map(|(object, _)| object).collect();
         let mut found: Vec<Obstacle> = hindrances.into_iter().map(Into::into).collect();
+        found.extend(Box::pin(self.check_references(plan)).await?.into_obstacles());
         let nodes = self.check_nodes(&mut demands).await?;
         found.extend(self.check_quotas(plan, &created, &demands).await?);
         found.extend(nodes);

@@ -6,6 +6,9 @@ use crate::model::error::ApiError;
 use crate::model::object::ObjectId;
 use crate::preflight::obstacle::{Check, Obstacle, Severity};
 
+/// The reason for an object that the payload refers to and cannot get here.
+pub(super) const REFERENCE_MISSING: &str = "ReferenceMissing";
+
 /// Why a payload would not run here, though its objects are accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hindrance {
@@ -47,7 +50,7 @@ impl Hindrance {
     pub fn reason(&self) -> &'static str {
         match self {
             Self::PodRefused { .. } => "CannotRun",
-            Self::Missing { .. } => "ReferenceMissing",
+            Self::Missing { .. } => REFERENCE_MISSING,
             Self::NoRoom { .. } => "NoRoom",
         }
     }
@@ -57,6 +60,9 @@ impl fmt::Display for Hindrance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::PodRefused { of, error } => write!(f, "no pod of {of} would be let in: {error}"),
+            Self::Missing { by, what } if what.kind == "PersistentVolume" => {
+                write!(f, "{by} needs {what}, which is not there: create it, or remove volumeName")
+            }
             Self::Missing { by, what } => {
                 write!(f, "{by} needs {what}, which is not there: create it, or make it part of the payload")
             }

@@ -8,8 +8,10 @@ pub(crate) mod hindrance;
 pub(crate) mod node_filter;
 pub(crate) mod nodes;
 pub(crate) mod obstacle;
+pub(crate) mod pinned_volumes;
 pub(crate) mod placement;
 pub(crate) mod quota;
+pub(crate) mod references;
 pub(crate) mod startup;
 pub(crate) mod stranded;
 #[cfg(test)]

@@ -7,7 +7,15 @@ use crate::model::json::{condition, items, text};
 
 /// Why the node would not take these pods; `None` if it would.
 pub(super) fn rejection(node: &Value, demand: &Demand) -> Option<String> {
-    let spec = &demand.spec;
+    rejection_of(node, &demand.spec, demand.is_daemon_set())
+}
+
+/// Whether the node would take a pod with this spec.
+pub(crate) fn accepts(node: &Value, spec: &Value) -> bool {
+    rejection_of(node, spec, false).is_none()
+}
+
+fn rejection_of(node: &Value, spec: &Value, is_daemon_set: bool) -> Option<String> {
     if !is_selected(node, spec) {
         return Some("not matching the node selector or affinity".into());
     }
@@ -19,7 +27,7 @@ pub(super) fn rejection(node: &Value, demand: &Demand) -> Option<String> {
         let applies = taint["effect"] == "NoExecute"
             || (taint["effect"] == "NoSchedule" && text(&spec["nodeName"]).is_empty());
         // The DaemonSet controller adds tolerations for cordons and node conditions.
-        let is_implied = demand.is_daemon_set() && text(&taint["key"]).starts_with("node.kubernetes.io/");
+        let is_implied = is_daemon_set && text(&taint["key"]).starts_with("node.kubernetes.io/");
         applies && !is_implied && !items(&spec["tolerations"]).any(|toleration| tolerates(toleration, taint))
     };
     if node["spec"]["unschedulable"] == true

@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1 as core;
-use kube::Api;
 use kube::api::ListParams;
 use kube::core::{ApiResource, GroupVersionKind};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::demand::Demand;
 use super::placement::{self, Node};
 use crate::client::cluster::Cluster;
 use crate::model::error::ApiError;
-use crate::model::json::{is_finished, items, text};
+use crate::model::json::{condition, is_finished, items, text};
 use crate::model::object::GroupKind;
 use crate::model::observer::Verb;
 use crate::preflight::hindrance::Hindrance;
@@ -55,13 +54,16 @@ impl Cluster {
         Some(Hindrance::NoRoom { of: demand.of.clone(), asks: demand.describe_requests() })
     }
 
-    /// The nodes that are not cordoned.
-    pub(crate) async fn schedulable_nodes(&self) -> Result<Vec<core::Node>, ApiError> {
-        let nodes: Api<core::Node> = Api::all(self.client().clone());
-        let every = ListParams::default();
-        let mut all = self.ask(Verb::List, "nodes", || nodes.list(&every)).await?.items;
-        all.retain(|node| node.spec.as_ref().is_none_or(|spec| spec.unschedulable != Some(true)));
-        Ok(all)
+    /// The metadata and specs of the nodes that are ready.
+    pub(crate) async fn ready_nodes(&self) -> Result<Vec<Value>, ApiError> {
+        let mut nodes = Vec::new();
+        self.for_each("Node", "", |node| {
+            if condition(&node, "Ready") == Some("True") {
+                nodes.push(json!({"metadata": node["metadata"], "spec": node["spec"]}));
+            }
+        })
+        .await?;
+        Ok(nodes)
     }
 
     async fn occupied_nodes(&self, demands: &[Demand]) -> Result<Vec<Node>, ApiError> {
@@ -133,7 +135,7 @@ impl Cluster {
 }
 
 /// `None` for a read that was refused for good.
-pub(super) fn permitted<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
+pub(crate) fn permitted<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
     match result {
         Err(error) if error.is_transient() => Err(error),
         other => Ok(other.ok()),

@@ -4,6 +4,7 @@
 mod auditor;
 mod bad_input;
 mod fencing;
+mod fitness;
 mod fleets;
 mod install;
 mod mistakes;

@@ -315,7 +315,8 @@ fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
     };
     // Who was suspended on purpose is fine, and must not be forgotten; nor what can be better.
     let bad = status.conditions.iter().filter(|condition| {
-        (condition.type_ == "Ready" && condition.reason == SUSPENDED)
+        (condition.type_ == "Ready"
+            && (condition.reason == SUSPENDED || condition.message.contains("Worth a look")))
             || LESS_THAN_GOOD.contains(&condition.reason.as_str())
             || fine_when(&condition.type_).is_some_and(|fine| condition.status != fine)
     });

@@ -90,7 +90,7 @@ impl Checks {
     /// The successor's side.
     pub(super) async fn start_verdict(&self, target: &Target) -> Verdict {
         match self.start(target, self.plan(target)).await {
-            Ok(findings) => findings.verdict(),
+            Ok(findings) => findings.with_warnings(&self.progress.borrow().warm_failures).verdict(),
             Err(Aborted::Invalid(_, message)) => Verdict::Failed(message),
             Err(Aborted::Transient(error)) => self.incomplete(error),
         }

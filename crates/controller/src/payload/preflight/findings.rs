@@ -9,7 +9,9 @@ use crate::api::lists::clauses;
 
 /// Obstacles that one message spells out.
 const MAX_NAMED: usize = 3;
-/// The peer protocol cuts longer texts.
+/// Warnings that one message spells out; about as many as fit into it.
+pub(crate) const MAX_WARNINGS: usize = 6;
+/// The peer protocol and conditions cut longer texts.
 const MAX_VERDICT_BYTES: usize = 1024;
 
 pub(crate) struct Findings {
@@ -40,7 +42,21 @@ impl Findings {
     /// The condition's reason and message, if the payload would not serve.
     pub(crate) fn fatal(&self) -> Option<(&'static str, String)> {
         let worst = self.obstacles.first().filter(|worst| worst.severity == Severity::Fatal)?;
-        Some((worst.reason, self.refusal(usize::MAX)))
+        Some((worst.reason, self.refusal()))
+    }
+
+    pub(crate) fn concern(&self, check: Check) -> bool {
+        self.obstacles.iter().any(|obstacle| obstacle.check == check)
+    }
+
+    /// Adds warnings that come from no check.
+    pub(super) fn with_warnings(mut self, warnings: &[String]) -> Self {
+        self.obstacles.extend(warnings.iter().map(|warning| {
+            let mut obstacle = Obstacle::new(Check::Admission, warning.clone(), "");
+            obstacle.severity = Severity::Warning;
+            obstacle
+        }));
+        self
     }
 
     pub(crate) fn sentences(&self) -> Vec<String> {
@@ -49,16 +65,21 @@ impl Findings {
 
     pub(super) fn verdict(&self) -> Verdict {
         match self.obstacles.first().map(|worst| worst.severity) {
-            None | Some(Severity::Warning) => Verdict::Passed(clauses(&self.obstacles, MAX_NAMED)),
-            Some(Severity::Degraded) => Verdict::Degraded(self.refusal(MAX_VERDICT_BYTES)),
-            Some(_) => Verdict::Failed(self.refusal(MAX_VERDICT_BYTES)),
+            None | Some(Severity::Warning) => Verdict::Passed(clauses(&self.obstacles, MAX_WARNINGS)),
+            Some(Severity::Degraded) => Verdict::Degraded(self.refusal()),
+            Some(_) => Verdict::Failed(self.refusal()),
         }
     }
 
-    fn refusal(&self, max_bytes: usize) -> String {
-        let blocking: Vec<_> = self.obstacles.iter().filter(|one| one.severity > Severity::Warning).collect();
+    fn refusal(&self) -> String {
+        let (blocking, warnings): (Vec<_>, Vec<_>) =
+            self.obstacles.iter().partition(|one| one.severity > Severity::Warning);
         let mut causes = clauses(&blocking, MAX_NAMED);
-        causes.truncate(causes.floor_char_boundary(max_bytes.saturating_sub(self.override_hint.len())));
+        if !warnings.is_empty() {
+            causes = format!("{causes}. Warnings: {}", clauses(&warnings, MAX_WARNINGS));
+        }
+        causes
+            .truncate(causes.floor_char_boundary(MAX_VERDICT_BYTES.saturating_sub(self.override_hint.len())));
         causes + &self.override_hint
     }
 }

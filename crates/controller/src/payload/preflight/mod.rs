@@ -2,7 +2,7 @@
 //! to check that the payload would start. It runs beside the payload worker, so it never delays a stop or a promotion.
 
 pub(crate) mod checks;
-mod findings;
+pub(crate) mod findings;
 mod service;
 pub(crate) mod switchover;
 

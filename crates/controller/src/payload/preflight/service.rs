@@ -120,7 +120,7 @@ fn contradicts(verdict: &Verdict, progress: &Progress) -> bool {
     let is_valid = progress.validity == Validity::Valid;
     match verdict {
         Verdict::Passed(text) | Verdict::Degraded(text) => {
-            !is_valid || text.is_empty() != progress.doubts.is_empty()
+            !is_valid || text.is_empty() != (progress.doubts.is_empty() && progress.warm_failures.is_empty())
         }
         _ => is_valid,
     }
