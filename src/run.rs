@@ -46,10 +46,11 @@ fn client(args: &RunArgs) -> Result<Client> {
     let config = match &args.kubeconfig {
         Some(path) => {
             // The library's errors repeat their sources.
-            let unusable = |error: &dyn std::error::Error| {
+            let unusable = |error: &dyn std::fmt::Display| {
                 anyhow!("--kubeconfig {}: {error}; give the file of the cluster to serve", path.display())
             };
-            let kubeconfig = Kubeconfig::read_from(path).map_err(|error| unusable(&error))?;
+            let kubeconfig = Kubeconfig::read_from(path)
+                .map_err(|error| unusable(&flagship_k8s_client::describe(&error)))?;
             flagship_k8s_client::config(&kubeconfig, None).map_err(|error| unusable(&error))?
         }
         None => Config::incluster().map_err(|error| anyhow!("{}", no_cluster(&error)))?,

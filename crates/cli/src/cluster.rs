@@ -250,10 +250,7 @@ async fn without_kubeconfig(args: &ClusterArgs, error: &KubeconfigError) -> Vec<
         let context = String::from("in-cluster");
         return vec![(context.clone(), cluster(args, &context, kubectl(args, None), config).await)];
     }
-    let why = match error {
-        KubeconfigError::ReadConfig(error, path) => format!("{}: {error}", path.display()),
-        error => with_causes(error),
-    };
+    let why = flagship_k8s_client::describe(error);
     let pod = if wanted { "" } else { ", and this is no pod with a service account" };
     let error = ClusterError::new(
         format!("no kubeconfig: tried {}: {why}{pod}", origin(args)),
