@@ -7,6 +7,7 @@ mod basics;
 mod bench;
 mod data;
 mod edits;
+mod exports;
 mod fitness;
 mod kills;
 mod operators;
@@ -52,6 +53,8 @@ fn payloads_on_a_real_control_plane() {
         case!(edits::a_field_that_cannot_change_has_a_way_out);
         case!(edits::what_leaves_an_adopted_object_goes);
         case!(edits::one_refused_object_holds_up_nothing);
+        case!(exports::an_export_runs_elsewhere);
+        case!(exports::an_upgrade_keeps_what_was_applied_from_an_export);
         case!(others::a_job_runs_once);
         case!(others::fields_of_others_are_theirs);
         case!(others::what_comes_along_is_no_reason_to_refuse);

@@ -20,6 +20,7 @@ use crate::model::object::{ObjectId, annotation};
 use crate::model::retention::Stay;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
+use crate::plan::in_flight::InFlight;
 use crate::plan::object::PlannedObject;
 use crate::plan::retention::retention;
 
@@ -115,9 +116,11 @@ impl Cluster {
 
     /// The same for a payload that is here already: what cannot be applied does not hold up the rest.
     pub async fn examine(&self, plan: &Plan, term: Term, force: bool, known: &Progress) -> Checked {
-        let objects = plan.objects().iter().enumerate();
+        let (objects, in_flight) = (plan.objects().iter().enumerate(), &InFlight::new());
         let requests: Vec<_> = objects
-            .map(|(at, object)| async move { (at, self.check_one(plan, object, term, force, known).await) })
+            .map(|(at, object)| async move {
+                (at, in_flight.run(object, self.check_one(plan, object, term, force, known)).await)
+            })
             .collect();
         let mut verdicts: Vec<Verdict> = vec![Action::Later.into(); plan.objects().len()];
         let mut refused = Vec::new();

@@ -28,7 +28,7 @@ pub(crate) fn ignore_fields(
         let place = "/spec/resources/requests/storage";
         fields.push((place, live.data.pointer(place).filter(|live| is_larger(live, body.pointer(place)))));
     }
-    let mut ignored = false;
+    let mut ignored = object.restore_assigned(live, body);
     for (place, live) in fields {
         if let (Some(live), Some(field)) = (live, body.pointer_mut(place))
             && field != live

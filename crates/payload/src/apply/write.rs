@@ -16,6 +16,7 @@ use crate::model::error::{ApplyError, DeleteError, Failure, Failures, ObjectErro
 use crate::model::observer::Outcome;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
+use crate::plan::in_flight::InFlight;
 use crate::plan::object::PlannedObject;
 use crate::status::readiness::{Readiness, assess};
 
@@ -88,7 +89,7 @@ impl Cluster {
     ) -> Result<Applied, ApplyError> {
         announce(plan, checked, tracker);
         let job = Job { plan, permits, term, options, tracker };
-        let mut applied = Applied::default();
+        let (mut applied, in_flight) = (Applied::default(), InFlight::new());
         let mut failures = checked.refused().map(|refused| refused.0).unwrap_or_default();
         for stage in Stage::ALL {
             let work = plan.objects().iter().zip(&checked.verdicts);
@@ -97,8 +98,10 @@ impl Cluster {
             if work.is_empty() {
                 continue;
             }
-            let writes: Vec<_> =
-                work.into_iter().map(|(object, verdict)| self.write_one(job, object, verdict)).collect();
+            let writes: Vec<_> = work
+                .into_iter()
+                .map(|(object, verdict)| in_flight.run(object, self.write_one(job, object, verdict)))
+                .collect();
             failures.extend(self.account(concurrently(writes).await, tracker, &mut applied)?);
             if stage == Stage::Foundation {
                 failures.extend(self.await_established(plan, checked, options.timeout, tracker).await?);
@@ -359,6 +362,8 @@ fn entry(object: &PlannedObject, uid: String, generation: i64) -> Entry {
 /// Puts every planned object into the inventory, so that a crash between a write and its answer loses none.
 fn announce(plan: &Plan, checked: &Checked, tracker: &Tracker) {
     tracker.send_modify(|progress| {
+        // Left to their controllers: neither pruned nor missed when they go.
+        plan.generated().iter().for_each(|id| progress.inventory.remove(id));
         for (object, verdict) in plan.objects().iter().zip(&checked.verdicts) {
             progress.stayed.remove(&object.id);
             let known = progress.inventory.get(&object.id).cloned();

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 
 use crate::client::cluster::Cluster;
 use crate::manifest::text::{MAX_TOTAL_BYTES, NoText, text_of};
-use crate::manifest::{Parsed, SourceText, parse_with_warnings};
+use crate::manifest::{Parsed, SourceText, parse, parse_with_warnings};
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::model::owner::{Owner, Reach};
@@ -195,11 +195,13 @@ impl Cluster {
     pub async fn plan(&self, sources: &[SourceText], owner: &Owner, reach: Reach) -> Result<Plan, PlanError> {
         let Parsed { manifests, warnings } = parse_with_warnings(sources)?;
         let catalog = self.catalog().await?;
-        let first = Plan::build(manifests.clone(), &catalog, owner.clone(), reach);
+        let first = Plan::build(manifests, &catalog, owner.clone(), reach);
         let unknown = |one: &Objection| matches!(one, Objection::UnknownKind { .. });
         match first {
             Err(objections) if objections.0.iter().any(unknown) => {
                 let catalog = self.refresh_catalog().await?;
+                // Parsing again is rare, and a copy would double the peak memory.
+                let manifests = parse(sources)?;
                 Ok(Plan::build(manifests, &catalog, owner.clone(), reach)?.with_warnings(warnings))
             }
             other => Ok(other?.with_warnings(warnings)),

@@ -125,6 +125,7 @@ impl Inventory {
         let stale = self
             .entries
             .iter()
+            .filter(|(id, _)| !plan.generated().contains(id))
             .filter(|(id, entry)| !planned.contains(id) && !kept.contains(entry.uid.as_str()));
         stale.map(|(id, _)| id.clone()).collect()
     }

@@ -6,11 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use granit_parser::{Event, Marker, Parser, ScalarStyle, StrInput};
 use serde_json::{Map, Value};
 
+use super::footprint::{Footprint, list_bytes, map_bytes, payload_too_large, string_bytes};
 use super::mistakes::{self, Mistake};
 use super::scalars;
 
-/// Values in one document: twice what 8 MiB of ordinary manifests have.
-const MAX_VALUES: usize = 1_000_000;
 /// Levels of mappings and lists within each other. No kind has half as many, and answers of an API server are read to
 /// 127.
 const MAX_DEPTH: usize = 100;
@@ -29,13 +28,13 @@ pub(super) struct Remark {
     pub(super) message: String,
 }
 
-/// The value of the document; null if there is none.
-pub(super) fn compose(text: &str) -> Result<(Value, Vec<Remark>), Mistake> {
+/// The value of the document; null if there is none. It may take `budget` bytes of memory.
+pub(super) fn compose(text: &str, budget: usize) -> Result<(Value, Vec<Remark>), Mistake> {
     let mut options = granit_parser::options! {};
     options.set_emit_comments(false);
     let events = Parser::new_from_str_with_options(text, options);
     let anchors = BTreeMap::new();
-    let mut composer = Composer { text, events, anchors, values: 0, copied: 0, remarks: Vec::new() };
+    let mut composer = Composer { text, events, anchors, budget, copied: 0, remarks: Vec::new() };
     let value = composer.document()?;
     Ok((value, composer.remarks))
 }
@@ -44,7 +43,8 @@ struct Composer<'a> {
     text: &'a str,
     events: Parser<'a, StrInput<'a>>,
     anchors: BTreeMap<usize, Value>,
-    values: usize,
+    /// Bytes of memory that are left.
+    budget: usize,
     copied: usize,
     remarks: Vec<Remark>,
 }
@@ -83,18 +83,14 @@ impl<'a> Composer<'a> {
 
     /// The value that begins with this event.
     fn value(&mut self, event: Event<'a>, at: Marker, depth: usize) -> Result<Value, Mistake> {
-        self.values += 1;
-        if self.values > MAX_VALUES {
-            return Err(Mistake::at(
-                at,
-                format!("the document has more than {MAX_VALUES} values: split it with `---`"),
-            ));
-        }
         check_depth(depth, at)?;
         let anchor = event.anchor_id();
         let value = match event {
             Event::Scalar(text, style, _, tag) => {
-                scalars::scalar(&text, style, tag.as_deref()).map_err(|wrong| Mistake::at(at, wrong))?
+                let value =
+                    scalars::scalar(&text, style, tag.as_deref()).map_err(|wrong| Mistake::at(at, wrong))?;
+                self.spend(value.as_str().map_or(0, string_bytes), at)?;
+                value
             }
             Event::SequenceStart(..) => self.list(depth)?,
             Event::MappingStart(..) => self.mapping(depth)?,
@@ -102,6 +98,7 @@ impl<'a> Composer<'a> {
             _ => return Err(Mistake::at(at, "a value is missing here")),
         };
         if let Some(id) = anchor {
+            self.spend(Footprint::of(&value), at)?;
             let kept = copy(&value, &mut self.copied, 0, at)?;
             self.anchors.insert(id, kept);
         }
@@ -113,19 +110,26 @@ impl<'a> Composer<'a> {
         loop {
             match self.next()? {
                 (Event::SequenceEnd, _) => return Ok(Value::Array(items)),
-                (event, at) => items.push(self.value(event, at, depth + 1)?),
+                (event, at) => {
+                    self.spend(list_bytes(items.len() + 1) - list_bytes(items.len()), at)?;
+                    items.push(self.value(event, at, depth + 1)?);
+                }
             }
         }
     }
 
     fn alias(&mut self, id: usize, at: Marker, depth: usize) -> Result<Value, Mistake> {
-        match self.anchors.get(&id) {
-            Some(value) => copy(value, &mut self.copied, depth, at),
-            None => Err(Mistake::at(
-                at,
-                "the anchor that `*` repeats here contains this very place: write its content out",
-            )),
-        }
+        let Some(value) = self.anchors.get(&id) else {
+            return Err(Mistake::at(at, "recursive YAML alias: replace it with a value"));
+        };
+        let value = copy(value, &mut self.copied, depth, at)?;
+        self.spend(Footprint::of(&value), at)?;
+        Ok(value)
+    }
+
+    fn spend(&mut self, bytes: usize, at: Marker) -> Result<(), Mistake> {
+        self.budget = self.budget.checked_sub(bytes).ok_or_else(|| Mistake::at(at, payload_too_large()))?;
+        Ok(())
     }
 
     /// The last of several equal keys wins.
@@ -151,6 +155,7 @@ impl<'a> Composer<'a> {
                 );
                 self.remark(at, message);
             }
+            self.spend(map_bytes(map.len() + 1) - map_bytes(map.len()), at)?;
             map.insert(key, value);
         }
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use serde_json::Value;
+use super::footprint::Footprint;
 
 /// Editors on Windows put it first, and files that were joined have it anywhere.
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -14,8 +14,8 @@ pub(super) struct Document<'a> {
     pub(super) line: usize,
     /// Its text. A marker line belongs to the document that it opens, which may begin on it.
     pub(super) text: &'a str,
-    /// Its value, if it is JSON.
-    pub(super) json: Option<Value>,
+    /// The memory that its value would take, if it is JSON.
+    pub(super) json: Option<Footprint>,
 }
 
 /// The text without the byte-order marks that begin one of its lines.

@@ -44,6 +44,24 @@ pub(super) fn explain(error: &ScanError, text: &str) -> Mistake {
     Mistake { message: message.unwrap_or_else(|| sentence(error.kind(), &around, mistake.column)), ..mistake }
 }
 
+/// Finds a line such as `apiVersion: v1 kind: Pod`, which is what `>` or a missing `|` makes of a manifest.
+pub(super) fn folded(text: &str, origin: &str) -> Option<Mistake> {
+    let is_key = |word: &str| matches!(word, "apiVersion:" | "kind:" | "metadata:");
+    let is_joined = |line: &str| {
+        let words = line.split(' ');
+        let mut triples = words.clone().zip(words.clone().skip(1)).zip(words.skip(2));
+        !line.starts_with(' ')
+            && triples
+                .any(|((first, value), second)| is_key(first) && is_key(second) && !value.ends_with(','))
+    };
+    let line = text.lines().position(is_joined)? + 1;
+    let key = if origin == "spec.payload" { "payload" } else { "KEY" };
+    let message = format!(
+        "the lines of the manifest are joined into one: write `{key}: |` above them, in place of `>`, quotes or nothing"
+    );
+    Some(Mistake { line, column: 1, message })
+}
+
 /// A key that JSON cannot have.
 pub(super) fn no_key(found: &Value, at: Marker, text: &str) -> Mistake {
     let mistake = Mistake::at(at, "");

@@ -36,7 +36,7 @@ fn common_mistakes_are_explained() {
         ("a: \u{7}", 1, 4, "U+0007"),
     ];
     for (text, line, column, part) in table {
-        let mistake = compose(text).unwrap_err();
+        let mistake = compose(text, usize::MAX).unwrap_err();
         assert!(mistake.message.contains(part), "{text:?}: {mistake:?}");
         assert_eq!((mistake.line, mistake.column), (line, column), "{text:?}: {mistake:?}");
     }

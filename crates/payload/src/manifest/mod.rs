@@ -1,10 +1,11 @@
 //! Text to objects, as kubectl reads it: YAML documents or JSON values, lists taken apart, scalars of YAML 1.1.
 //!
 //! [`documents`] splits, [`compose`] reads one document, [`scalars`] knows what its words mean, [`objects`] takes lists
-//! apart, and [`mistakes`] says what is wrong.
+//! apart, [`footprint`] bounds their memory, and [`mistakes`] says what is wrong.
 
 mod compose;
 mod documents;
+pub(crate) mod footprint;
 mod mistakes;
 mod objects;
 mod scalars;
@@ -12,8 +13,12 @@ pub(crate) mod text;
 
 use std::fmt;
 
-use compose::compose;
-use documents::documents;
+use compose::{Remark, compose};
+use documents::{Document, documents};
+use footprint::{Footprint, MAX_PAYLOAD_FOOTPRINT, payload_too_large};
+use mistakes::Mistake;
+use objects::Collector;
+use serde_json::Value;
 
 use crate::model::object::{Manifest, Place};
 
@@ -126,45 +131,66 @@ pub fn parse(sources: &[SourceText]) -> Result<Vec<Manifest>, ParseError> {
 
 /// Reads all objects of all sources, in order, and tells what people should look at again.
 pub fn parse_with_warnings(sources: &[SourceText]) -> Result<Parsed, ParseError> {
-    let mut parsed = Parsed { manifests: Vec::new(), warnings: Vec::new() };
+    let (mut collector, mut warnings) = (Collector::default(), Vec::new());
     for source in sources {
-        read(source, &mut parsed)?;
+        read(source, &mut collector, &mut warnings).map_err(|error| folded(source).unwrap_or(error))?;
     }
-    match parsed.manifests.is_empty() {
-        true => Err(ParseError::Empty),
-        false => Ok(parsed),
+    match collector.manifests.is_empty() {
+        true => Err(sources.iter().find_map(folded).unwrap_or(ParseError::Empty)),
+        false => Ok(Parsed { manifests: collector.manifests, warnings }),
     }
 }
 
-fn read(source: &SourceText, parsed: &mut Parsed) -> Result<(), ParseError> {
+fn read(
+    source: &SourceText,
+    collector: &mut Collector,
+    warnings: &mut Vec<ParseWarning>,
+) -> Result<(), ParseError> {
     let text = documents::without_marks(&source.text);
     for (at, found) in documents(&text).enumerate() {
         let place = Place { origin: source.origin.clone(), document: at + 1, line: found.line, item: None };
-        let in_source = |line: usize| found.line + line - 1;
-        let composed = compose(found.text);
-        let (value, remarks) = match found.json {
-            // JSON is YAML but for a few characters: read as both, it is remarked upon, too.
-            Some(value) => (value, composed.map(|(_, remarks)| remarks).unwrap_or_default()),
-            None => composed.map_err(|mistake| ParseError::Syntax {
-                origin: place.origin.clone(),
-                document: place.document,
-                line: in_source(mistake.line),
-                column: mistake.column,
-                message: mistake.message,
-            })?,
-        };
-        let room = MAX_WARNINGS.saturating_sub(parsed.warnings.len());
-        parsed.warnings.extend(remarks.into_iter().take(room).map(|remark| ParseWarning {
+        let budget = MAX_PAYLOAD_FOOTPRINT.saturating_sub(collector.footprint);
+        let (value, remarks) = value_of(&found, budget).map_err(|mistake| syntax_error(&place, mistake))?;
+        let room = MAX_WARNINGS.saturating_sub(warnings.len());
+        warnings.extend(remarks.into_iter().take(room).map(|remark| ParseWarning {
             place: place.clone(),
-            line: in_source(remark.line),
+            line: found.line + remark.line - 1,
             message: remark.message,
         }));
         // A document of comments is none.
         if !value.is_null() {
-            objects::collect(place, scalars::integral(value), None, &mut parsed.manifests)?;
+            collector.collect(place, scalars::integral(value), None)?;
         }
     }
     Ok(())
+}
+
+fn value_of(document: &Document<'_>, budget: usize) -> Result<(Value, Vec<Remark>), Mistake> {
+    let at_start = |message| Mistake { line: 1, column: 1, message };
+    match document.json {
+        None => compose(document.text, budget),
+        Some(Footprint(bytes)) if bytes > budget => Err(at_start(payload_too_large())),
+        Some(_) => {
+            // JSON is YAML but for a few characters: read as both, it is remarked upon, too.
+            let remarks = compose(document.text, budget).map(|(_, remarks)| remarks).unwrap_or_default();
+            let value = serde_json::from_str(document.text).map_err(|error| at_start(error.to_string()))?;
+            Ok((value, remarks))
+        }
+    }
+}
+
+fn syntax_error(document: &Place, mistake: Mistake) -> ParseError {
+    let Mistake { line, column, message } = mistake;
+    let Place { origin, document, line: first, .. } = document.clone();
+    ParseError::Syntax { origin, document, line: first + line - 1, column, message }
+}
+
+/// Explains a source that failed because the YAML around it folded its lines, whichever error that caused.
+fn folded(source: &SourceText) -> Option<ParseError> {
+    documents(&source.text).enumerate().find_map(|(at, found)| {
+        let place = Place { origin: source.origin.clone(), document: at + 1, line: found.line, item: None };
+        Some(syntax_error(&place, mistakes::folded(found.text, &source.origin)?))
+    })
 }
 
 #[cfg(test)]

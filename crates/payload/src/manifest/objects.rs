@@ -4,6 +4,7 @@ use std::io;
 
 use serde_json::{Map, Value};
 
+use super::footprint::{Footprint, MAX_OBJECT_FOOTPRINT};
 use super::mistakes::what;
 use super::{MAX_OBJECTS, ParseError};
 use crate::model::object::{Manifest, Place};
@@ -12,43 +13,84 @@ use crate::model::object::{Manifest, Place};
 /// with escapes, and with `stringData` as base64.
 const MAX_OBJECT_BYTES: usize = 3 << 19;
 
-/// Takes lists apart; `list` is the apiVersion and kind of the list an item stands in.
-pub(super) fn collect(
-    place: Place,
-    value: Value,
-    list: Option<(&str, &str)>,
-    manifests: &mut Vec<Manifest>,
-) -> Result<(), ParseError> {
-    let Value::Object(mut body) = value else {
-        return Err(ParseError::NotAnObject { place, found: no_object(&value) });
-    };
-    // The items of a typed list, such as a ConfigMapList, need not repeat what they are.
-    if let Some((api_version, list_kind)) = list
-        && let Some(kind) = list_kind.strip_suffix("List").filter(|kind| !kind.is_empty())
-    {
-        body.entry("apiVersion").or_insert_with(|| api_version.into());
-        body.entry("kind").or_insert_with(|| kind.into());
-    }
-    if let Some(found) = other_tools_file(&body) {
-        return Err(ParseError::NotAnObject { place, found });
-    }
-    let kind = text(&body, "kind").unwrap_or_default();
-    let api_version = text(&body, "apiVersion").unwrap_or_default();
-    if kind.ends_with("List") && matches!(body.get("items"), Some(Value::Array(_) | Value::Null)) {
-        let Some(Value::Array(items)) = body.remove("items") else { return Ok(()) };
-        for (at, item) in items.into_iter().enumerate() {
-            let place = Place { item: Some(at + 1), ..place.clone() };
-            collect(place, item, Some((&api_version, &kind)), manifests)?;
+/// All objects as JSON, which is how a plan holds them. Only aliases and escapes make that much of a payload's text.
+const MAX_PAYLOAD_JSON_BYTES: usize = 16 << 20;
+
+/// The objects that were read so far, with their sizes.
+#[derive(Default)]
+pub(super) struct Collector {
+    pub(super) manifests: Vec<Manifest>,
+    pub(super) footprint: usize,
+    json_bytes: usize,
+}
+
+impl Collector {
+    /// Takes lists apart; `list` is the apiVersion and kind of the list an item stands in.
+    pub(super) fn collect(
+        &mut self,
+        place: Place,
+        value: Value,
+        list: Option<(&str, &str)>,
+    ) -> Result<(), ParseError> {
+        let Value::Object(mut body) = value else {
+            return Err(ParseError::NotAnObject { place, found: no_object(&value) });
+        };
+        // The items of a typed list, such as a ConfigMapList, need not repeat what they are.
+        if let Some((api_version, list_kind)) = list
+            && let Some(kind) = list_kind.strip_suffix("List").filter(|kind| !kind.is_empty())
+        {
+            body.entry("apiVersion").or_insert_with(|| api_version.into());
+            body.entry("kind").or_insert_with(|| kind.into());
         }
-        return Ok(());
+        if let Some(found) = other_tools_file(&body) {
+            return Err(ParseError::NotAnObject { place, found });
+        }
+        let kind = text(&body, "kind").unwrap_or_default();
+        let api_version = text(&body, "apiVersion").unwrap_or_default();
+        if kind.ends_with("List") && matches!(body.get("items"), Some(Value::Array(_) | Value::Null)) {
+            let Some(Value::Array(items)) = body.remove("items") else { return Ok(()) };
+            for (at, item) in items.into_iter().enumerate() {
+                let place = Place { item: Some(at + 1), ..place.clone() };
+                self.collect(place, item, Some((&api_version, &kind)))?;
+            }
+            return Ok(());
+        }
+        if self.manifests.len() >= MAX_OBJECTS {
+            return Err(ParseError::TooMany);
+        }
+        let manifest = manifest(place, body, &api_version, kind)?;
+        self.count(&manifest)?;
+        self.manifests.push(manifest);
+        Ok(())
     }
-    if manifests.len() >= MAX_OBJECTS {
-        return Err(ParseError::TooMany);
+
+    /// Adds an object's sizes, and checks them against the limits.
+    fn count(&mut self, manifest: &Manifest) -> Result<(), ParseError> {
+        let (bytes, footprint) = (stored_bytes(manifest), Footprint::of(&manifest.body));
+        self.json_bytes += bytes;
+        self.footprint += footprint;
+        let problem = if bytes > MAX_OBJECT_BYTES {
+            let (size, most) = (mebibytes(bytes), mebibytes(MAX_OBJECT_BYTES));
+            format!("has {size} as JSON, and etcd stores objects of up to {most}: split it into several")
+        } else if footprint > MAX_OBJECT_FOOTPRINT {
+            let (size, most) = (mebibytes(footprint), MAX_OBJECT_FOOTPRINT >> 20);
+            format!(
+                "has so many mappings and values that it takes {size} of memory, and the limit is {most} MiB: split it into several"
+            )
+        } else if self.json_bytes > MAX_PAYLOAD_JSON_BYTES {
+            let most = MAX_PAYLOAD_JSON_BYTES >> 20;
+            format!(
+                "brings the payload to more than {most} MiB as JSON: split the payload over several MultiClusters"
+            )
+        } else {
+            return Ok(());
+        };
+        let namespace =
+            manifest.namespace.iter().map(|namespace| format!("{namespace}/")).collect::<String>();
+        let message = format!("{} {namespace}{} {problem}", manifest.kind, manifest.name);
+        let Place { origin, document, line, .. } = manifest.place.clone();
+        Err(ParseError::Syntax { origin, document, line, column: 1, message })
     }
-    let manifest = manifest(place, body, &api_version, kind)?;
-    check_size(&manifest)?;
-    manifests.push(manifest);
-    Ok(())
 }
 
 fn manifest(
@@ -57,8 +99,9 @@ fn manifest(
     api_version: &str,
     kind: String,
 ) -> Result<Manifest, ParseError> {
-    let metadata = body.get("metadata").and_then(Value::as_object).cloned().unwrap_or_default();
-    let name = text(&metadata, "name").unwrap_or_default();
+    let empty = Map::new();
+    let metadata = body.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
+    let name = text(metadata, "name").unwrap_or_default();
     let named = |kind: &str| match (kind, name.as_str()) {
         ("", "") => "the object".to_owned(),
         ("", name) => format!("object {name:?}"),
@@ -82,7 +125,7 @@ fn manifest(
         return Err(field("items", "write its objects as a list below `items:`, or take it out"));
     }
     if name.is_empty() {
-        return Err(field("metadata.name", how_to_name(&body, &metadata)));
+        return Err(field("metadata.name", how_to_name(&body, metadata)));
     }
     let namespace = match metadata.get("namespace") {
         None | Some(Value::Null) => None,
@@ -161,23 +204,6 @@ fn how_to_name(body: &Map<String, Value>, metadata: &Map<String, Value>) -> &'st
         (_, None | Some(Value::Null)) => "give it one, as in `metadata: {name: web}`",
         _ => "write it as a text (quote a number)",
     }
-}
-
-fn check_size(manifest: &Manifest) -> Result<(), ParseError> {
-    let bytes = stored_bytes(manifest);
-    if bytes <= MAX_OBJECT_BYTES {
-        return Ok(());
-    }
-    let namespace = manifest.namespace.iter().map(|namespace| format!("{namespace}/")).collect::<String>();
-    let message = format!(
-        "{} {namespace}{} has {} as JSON, and etcd stores objects of up to {}: split it into several",
-        manifest.kind,
-        manifest.name,
-        mebibytes(bytes),
-        mebibytes(MAX_OBJECT_BYTES)
-    );
-    let Place { origin, document, line, .. } = manifest.place.clone();
-    Err(ParseError::Syntax { origin, document, line, column: 1, message })
 }
 
 /// Rounded up, so that what is too large never looks as if it fitted.

@@ -79,11 +79,11 @@ fn values_read_as_kubectl_reads_them() {
         ("!custom [5]", json!([5])),
     ];
     for (text, expected) in table {
-        let (read, _) = compose(&format!("v: {text}\n")).unwrap();
+        let (read, _) = compose(&format!("v: {text}\n"), usize::MAX).unwrap();
         assert_eq!(integral(read), json!({ "v": expected }), "{text}");
     }
     for refused in [".inf", "-.INF", ".nan", "!!int abc", "!!binary aGk="] {
-        assert!(compose(&format!("v: {refused}\n")).is_err(), "{refused}");
+        assert!(compose(&format!("v: {refused}\n"), usize::MAX).is_err(), "{refused}");
     }
 }
 
@@ -119,11 +119,11 @@ fn keys_read_as_kubectl_reads_them() {
         ("? a\n", "a", false),
     ];
     for (text, expected, remark) in table {
-        let (read, remarks) = compose(&format!("{text}: 1\n")).unwrap();
+        let (read, remarks) = compose(&format!("{text}: 1\n"), usize::MAX).unwrap();
         assert_eq!(read, json!({ expected: 1 }), "{text}");
         assert_eq!(!remarks.is_empty(), remark, "{text}: {remarks:?}");
     }
     for refused in ["null", "~", "", "{a: b}", "[a]"] {
-        assert!(compose(&format!("{refused}: 1\n")).is_err(), "{refused}");
+        assert!(compose(&format!("{refused}: 1\n"), usize::MAX).is_err(), "{refused}");
     }
 }

@@ -110,6 +110,19 @@ fn syntax_errors_name_document_line_and_column() {
 }
 
 #[test]
+fn folded_lines_are_recognised_whatever_error_they_cause() {
+    for text in [
+        "apiVersion: v1 kind: A metadata: {name: a}\n",
+        "--- kind: A apiVersion: v1 metadata:\n  name: a\n",
+        "# Source: a.yaml apiVersion: v1 kind: A metadata:\n  name: a\n",
+        "# a comment apiVersion: v1 kind: A metadata: {name: a}\n",
+    ] {
+        assert!(error(text).contains("write `payload: |` above them, in place of `>`"), "{}", error(text));
+    }
+    assert!(error("{apiVersion: v1, kind: A, metadata: {}}").contains("has no metadata.name"));
+}
+
+#[test]
 fn what_is_missing_is_named() {
     assert!(error("").contains("the payload is empty"));
     assert!(error("---\n# nothing\n---\n").contains("the payload is empty"));

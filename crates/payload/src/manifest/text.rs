@@ -23,6 +23,9 @@ pub enum NoText {
 }
 
 impl SourceText {
+    /// The most bytes of one part, and of all parts of a payload together, unpacked.
+    pub const MAX_BYTES: usize = MAX_TOTAL_BYTES;
+
     /// A part of a payload from the bytes of a Secret, a ConfigMap or a file.
     pub fn from_bytes(origin: impl Into<String>, bytes: Vec<u8>) -> Result<Self, NoText> {
         Ok(Self { origin: origin.into(), text: text_of(bytes, MAX_TOTAL_BYTES)? })

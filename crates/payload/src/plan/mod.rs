@@ -2,6 +2,8 @@
 
 pub(crate) mod adapt;
 pub(crate) mod creators;
+mod exported;
+pub(crate) mod in_flight;
 pub(crate) mod object;
 pub(crate) mod references;
 pub(crate) mod retention;
@@ -9,6 +11,7 @@ pub(crate) mod threshold;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use flagship_k8s_api::{APPLIED_ANNOTATION, MULTICLUSTER_LABEL};
 use kube::core::ApiResource;
@@ -23,7 +26,9 @@ use crate::model::object::{GroupKind, Manifest, ObjectId, Place};
 use crate::model::owner::{Owner, Reach};
 use crate::model::stage::Stage;
 use crate::plan::adapt::adapt;
-use crate::plan::object::{PlannedObject, put};
+use crate::plan::exported::fields::drop_assigned;
+use crate::plan::exported::generated::Index;
+use crate::plan::object::{Body, PlannedObject, put};
 use crate::plan::retention::ambiguous;
 
 /// Why an object cannot be part of the plan. Nothing was changed.
@@ -109,8 +114,10 @@ pub struct Plan {
     reach: Reach,
     objects: Vec<PlannedObject>,
     made_kinds: BTreeSet<GroupKind>,
-    /// Those of its objects that scale others.
-    autoscalers: Vec<PlannedObject>,
+    /// The namespace, kind and name of each object that an autoscaler of the payload scales.
+    autoscaled: BTreeSet<(String, String, String)>,
+    /// Objects of the payload that are neither applied nor pruned, because a controller creates them.
+    generated: BTreeSet<ObjectId>,
     warnings: Vec<ParseWarning>,
 }
 
@@ -128,7 +135,10 @@ impl Plan {
         let mut objections = Vec::new();
         let mut places: BTreeMap<ObjectId, Place> = BTreeMap::new();
         let mut objects = Vec::new();
-        for manifest in manifests {
+        let index = Index::new(&manifests, &owner.namespace);
+        let creators: Vec<_> = manifests.iter().map(|manifest| index.creator(manifest)).collect();
+        let (mut generated, mut exports) = (BTreeSet::new(), Vec::new());
+        for (manifest, creator) in manifests.into_iter().zip(creators) {
             let object = match planned(manifest, &catalog, &owner) {
                 Ok(object) => object,
                 Err(objection) => {
@@ -137,6 +147,11 @@ impl Plan {
                 }
             };
             let (place, id) = (object.place.clone(), object.id.clone());
+            exports.extend(exported::warnings(&id, &place, creator.as_deref(), &object.assigned));
+            if creator.is_some() {
+                generated.insert(id);
+                continue;
+            }
             objections.extend(out_of_reach(&object, &owner, reach));
             match places.get(&id).cloned() {
                 Some(first) => objections.push(Objection::Duplicate { id, first, second: place }),
@@ -157,11 +172,12 @@ impl Plan {
         // Stable: within a stage the payload's own order stays.
         objects.sort_by_key(|object| object.stage);
         let autoscalers = objects.iter().filter(|object| is_autoscaler(&object.id.group_kind()));
-        let autoscalers = autoscalers.cloned().collect();
+        let autoscaled = autoscalers.filter_map(scale_target).collect();
         let warnings =
             objects.iter().filter_map(ambiguous).chain(objects.iter().flat_map(integration_warnings));
-        let warnings = warnings.chain(objects.iter().filter_map(threshold::invalid)).collect();
-        Ok(Self { owner, reach, objects, made_kinds, autoscalers, warnings })
+        let warnings = warnings.chain(objects.iter().filter_map(threshold::invalid)).chain(exports).collect();
+        generated.retain(|id| !places.contains_key(id));
+        Ok(Self { owner, reach, objects, made_kinds, autoscaled, generated, warnings })
     }
 
     pub(crate) fn with_warnings(mut self, mut warnings: Vec<ParseWarning>) -> Self {
@@ -235,14 +251,12 @@ impl Plan {
 
     /// Whether an object of the payload decides how many replicas this one has.
     pub(crate) fn autoscales(&self, id: &ObjectId) -> bool {
-        let aims_at = |object: &PlannedObject| {
-            let target = object.body.get("spec").map(|spec| &spec["scaleTargetRef"]);
-            target.is_some_and(|target| {
-                target["name"] == id.name && target["kind"].as_str().unwrap_or("Deployment") == id.kind
-            })
-        };
-        let scalers = self.autoscalers.iter().filter(|scaler| scaler.id.namespace == id.namespace);
-        scalers.into_iter().any(aims_at)
+        self.autoscaled.contains(&(id.namespace.clone(), id.kind.clone(), id.name.clone()))
+    }
+
+    /// The objects of an export that a controller creates. An earlier release may have applied them.
+    pub(crate) fn generated(&self) -> &BTreeSet<ObjectId> {
+        &self.generated
     }
 
     /// Whether the API server refused an object only because something is missing that comes with the payload: its kind,
@@ -302,10 +316,10 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
         };
         put(metadata, "labels", MULTICLUSTER_LABEL, owner.label());
     }
-    if !catalog.has_plain_status(&known.resource) {
-        body.remove("status");
-    }
+    let status = if catalog.has_plain_status(&known.resource) { None } else { body.remove("status") };
+    // Before fields are dropped, so that the hash is the same in every release.
     let hash = hash(&body);
+    let assigned = drop_assigned(&GroupKind { group: group.clone(), kind: kind.clone() }, &mut body, status);
     adapt(&GroupKind { group: group.clone(), kind: kind.clone() }, &mut body);
     if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
         put(metadata, "annotations", APPLIED_ANNOTATION, hash.clone());
@@ -313,7 +327,16 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
     let id = ObjectId { group, kind, namespace, name };
     let stage = Stage::of(&id.group_kind());
     let (resource, namespaced) = (known.resource.clone(), known.namespaced);
-    Ok(PlannedObject { id, resource, namespaced, stage, place, hash, body })
+    Ok(PlannedObject {
+        id,
+        resource,
+        namespaced,
+        stage,
+        place,
+        hash,
+        body: Body::new(body),
+        assigned: Arc::new(assigned),
+    })
 }
 
 /// 64 bits, as hexadecimal digits. Keys of a JSON map come sorted, so the same object has the same hash.
@@ -351,6 +374,12 @@ fn out_of_reach(object: &PlannedObject, owner: &Owner, reach: Reach) -> Option<O
         true if id.namespace != own => Some(Objection::OtherNamespace { place, id, own }),
         true => None,
     }
+}
+
+fn scale_target(autoscaler: &PlannedObject) -> Option<(String, String, String)> {
+    let target = &autoscaler.manifest()["spec"]["scaleTargetRef"];
+    let kind = target["kind"].as_str().unwrap_or("Deployment");
+    Some((autoscaler.id.namespace.clone(), kind.into(), target["name"].as_str()?.into()))
 }
 
 /// Whether this kind of object scales others.

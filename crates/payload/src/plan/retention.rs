@@ -30,7 +30,7 @@ pub(crate) fn ambiguous(object: &PlannedObject) -> Option<ParseWarning> {
     if !is_custom_resource(&object.id.group_kind()) {
         return None;
     }
-    let marks = marks(&object.body);
+    let marks = marks(&object.body.head);
     if annotation(&marks, DELETION_ANNOTATION).is_some() || !has_keep_mark(&object.id.group_kind(), &marks) {
         return None;
     }
@@ -52,7 +52,7 @@ impl Manifest {
 
 impl PlannedObject {
     pub(crate) fn retention(&self) -> Option<Stay> {
-        retention(&self.id.group_kind(), &marks(&self.body))
+        retention(&self.id.group_kind(), &marks(&self.body.head))
     }
 }
 
