@@ -1,6 +1,9 @@
-//! `flagship payload diff` against a real API server, and the kinds with which the other verbs do without one.
+//! `flagship payload diff` and `lint` against a real API server, and the kinds with which the other verbs do without one.
 
 #![allow(clippy::unwrap_used, reason = "a test; clippy exempts only its test functions")]
+
+#[path = "payload_verbs/lint.rs"]
+mod lint;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -30,6 +33,8 @@ fn payload_verbs_on_a_real_control_plane() {
         all_kinds_that_are_served_are_known(&client).await;
         let shop = Shop { client, kubeconfig: cluster.admin_kubeconfig().display().to_string() };
         shop.open().await;
+        lint::lint_agrees_on_a_deployment(&shop.client).await;
+        lint::lint_agrees_on_multiclusters(&shop.client).await;
         a_diff_shows_what_an_apply_would_do(&shop).await;
         what_cannot_be_applied_is_no_difference(&shop).await;
         drop(cluster);

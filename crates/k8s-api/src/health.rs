@@ -24,10 +24,10 @@ pub struct HealthSpec {
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub gates: Vec<GateRef>,
     /// How long the payload may fail to serve here, after this member took the lead or later, before the lead goes to a
-    /// healthy standby. Default 10m; 0: it stays for ever.
+    /// healthy standby. Default 10m; 0s: it stays for ever.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) == duration('0s') || (duration(self) >= duration('1s') && duration(self) <= duration('24h'))").message("0, or from 1s to 24h"))]
+    #[x_kube(validation = Rule::new("duration(self) == duration('0s') || (duration(self) >= duration('1s') && duration(self) <= duration('24h'))").message("0s, or from 1s to 24h"))]
     pub promote_timeout: Option<String>,
     /// Has this cluster's nodes pull the payload's images while another member leads, so that a failover does not wait for
     /// a registry.

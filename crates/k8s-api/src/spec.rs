@@ -227,7 +227,7 @@ pub struct ElectionSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fencing: Option<Fencing>,
     /// How long a leader whose daemon ended while its cluster lives may take to restart before it is replaced.
-    /// Default 3s; 0 replaces it at once.
+    /// Default 3s; 0s replaces it at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
     #[x_kube(validation = Rule::new("duration(self) <= duration('10m')").message("at most 10m"))]

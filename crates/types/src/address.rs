@@ -14,10 +14,26 @@ pub enum AddressError {
     #[error("port {0:?} is not a number from 1 to 65535")]
     Port(String),
     /// Neither an IP address nor a DNS name.
-    #[error(
-        "{0:?} is neither an IPv4 or IPv6 address nor a DNS name (an IPv6 address with a port is written [2001:db8::1]:9990)"
-    )]
+    #[error("{}", host_advice(.0))]
     Host(String),
+}
+
+fn host_advice(host: &str) -> String {
+    match host.split_once("://") {
+        Some((scheme, _)) => {
+            format!("is a URL: remove {scheme}:// and any path, and write HOST or HOST:PORT")
+        }
+        None if host.contains('/') => {
+            format!("{host:?} has a path or a prefix length: remove the / and what follows")
+        }
+        None if host.contains([',', ';']) => {
+            format!("{host:?} is not one address: write each as an entry of its own")
+        }
+        None => format!(
+            "{host:?} is neither an IPv4 or IPv6 address nor a DNS name (an IPv6 address with a port is written \
+             [2001:db8::1]:9990)"
+        ),
+    }
 }
 
 /// Where a member can be dialled: an IPv4 or IPv6 address or a DNS name, and a port. Cheap to clone.
@@ -33,6 +49,10 @@ impl PeerAddress {
         let text = text.trim();
         if text.is_empty() {
             return Err(AddressError::Empty);
+        }
+        // Before the split, which would take the rest for a port.
+        if text.contains(['/', ',', ';']) {
+            return Err(AddressError::Host(text.chars().take(260).collect()));
         }
         let (host, port) = split(text)?;
         let port = match port {
@@ -134,6 +154,18 @@ mod tests {
         assert_eq!(PeerAddress::parse("", 1), Err(AddressError::Empty));
         for port in ["a:0", "a:70000", "a:x", "a:"] {
             assert!(matches!(PeerAddress::parse(port, 1), Err(AddressError::Port(_))), "{port}");
+        }
+        for (text, advice) in [
+            ("https://a:9991", "remove https://"),
+            (
+                "grpc://user:password@[::1]:1/x",
+                "is a URL: remove grpc:// and any path, and write HOST or HOST:PORT",
+            ),
+            ("10.0.0.1:9990/", "remove the /"),
+            ("a:1, b:1", "an entry of its own"),
+        ] {
+            let error = PeerAddress::parse(text, 1).unwrap_err().to_string();
+            assert!(error.contains(advice) && !error.contains("password"), "{error}");
         }
         for host in ["172.18.100.300", "a b", "http://a", "[::1", "[a]:1", "-a", "a..b"] {
             assert!(PeerAddress::parse(host, 1).is_err(), "{host}");

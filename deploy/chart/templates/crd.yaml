@@ -181,7 +181,7 @@ spec:
                   restartGrace:
                     description: |-
                       How long a leader whose daemon ended while its cluster lives may take to restart before it is replaced.
-                      Default 3s; 0 replaces it at once.
+                      Default 3s; 0s replaces it at once.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
@@ -309,13 +309,13 @@ spec:
                   promoteTimeout:
                     description: |-
                       How long the payload may fail to serve here, after this member took the lead or later, before the lead goes to a
-                      healthy standby. Default 10m; 0: it stays for ever.
+                      healthy standby. Default 10m; 0s: it stays for ever.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: 0, or from 1s to 24h
+                    - message: 0s, or from 1s to 24h
                       rule: >-
                         duration(self) == duration('0s') || (duration(self) >= duration('1s') &&
                         duration(self) <= duration('24h'))

@@ -1,6 +1,6 @@
 //! Files, folders and standard input, as `kubectl apply -f` takes them.
 
-use std::io::Read as _;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use flagship_payload::SourceText;
@@ -16,9 +16,8 @@ pub(super) fn read(args: &InputArgs) -> Result<Vec<SourceText>, Stop> {
     let mut texts = Vec::new();
     for path in &args.files {
         if path.as_os_str() == "-" {
-            let mut bytes = Vec::new();
-            let read = std::io::stdin().lock().read_to_end(&mut bytes);
-            read.map_err(|error| Stop::new(Exit::Usage, format!("standard input cannot be read: {error}")))?;
+            let bytes = read_bounded(std::io::stdin().lock())
+                .map_err(|error| Stop::new(Exit::Usage, format!("standard input cannot be read: {error}")))?;
             texts.push(text("standard input".into(), bytes)?);
         } else if path.is_dir() {
             let files = within(path, args.recursive)?;
@@ -59,8 +58,15 @@ fn within(folder: &Path, recursive: bool) -> Result<Vec<PathBuf>, Stop> {
 }
 
 fn read_file(path: &Path) -> Result<SourceText, Stop> {
-    let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+    let bytes = std::fs::File::open(path).and_then(read_bounded).map_err(|error| unreadable(path, &error))?;
     text(path.display().to_string(), bytes)
+}
+
+/// Stops one byte above the limit, which is enough to refuse the text.
+fn read_bounded(source: impl Read) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(SourceText::MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> Stop {

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::args::InputArgs;
 use super::beside::beside;
+use super::validate::multicluster;
 use crate::exit::{Exit, Stop};
 
 /// Everything that was given.
@@ -64,9 +65,7 @@ impl Input {
         usual: &str,
     ) -> Result<Self, Unusable> {
         let all = manifests(&texts).map_err(|errors| Unusable::Text(errors, texts.clone()))?;
-        let is_multicluster =
-            |manifest: &Manifest| manifest.group == "kube-vip.io" && manifest.kind == "MultiCluster";
-        let (clusters, beside): (Vec<_>, Vec<_>) = all.into_iter().partition(is_multicluster);
+        let (clusters, beside): (Vec<_>, Vec<_>) = all.into_iter().partition(multicluster::is_meant);
         if clusters.is_empty() {
             let namespace = namespace.or(common_namespace(&beside)).unwrap_or(usual).to_owned();
             let name = args.name.clone().unwrap_or_else(|| NAMELESS.into());
@@ -160,26 +159,16 @@ fn payload(cluster: &Manifest, others: &[Manifest], usual: &str) -> Payload {
 
 /// What the daemon reads in the object, and what it cannot use. If that is not about the payload, that is read all the same.
 fn settings(cluster: &Manifest) -> (Option<Settings>, Vec<String>) {
-    let spec = cluster.body.get("spec").cloned().unwrap_or_else(|| json!({}));
-    if spec.get("payload").is_some_and(|payload| !payload.is_string() && !payload.is_null()) {
-        let message = "spec.payload: is no text: write `payload: |` and indent the manifests below it";
-        return (None, vec![message.into()]);
-    }
-    let spec: MultiClusterSpec = match serde_json::from_value(spec) {
-        Ok(spec) => spec,
-        Err(error) => return (None, vec![format!("spec: {error}")]),
-    };
-    match spec.settings() {
-        Ok(settings) => (Some(settings), Vec::new()),
-        Err(wrong) => {
+    let (spec, errors) = multicluster::check(cluster);
+    let settings = spec.and_then(|spec| {
+        spec.settings().ok().or_else(|| {
             let payload_alone = json!({
                 "callsign": NAMELESS, "payload": spec.payload, "payloadFrom": spec.payload_from, "apply": spec.apply,
             });
-            let settings = serde_json::from_value(payload_alone).ok();
-            let settings = settings.and_then(|spec: MultiClusterSpec| spec.settings().ok());
-            (settings, wrong.iter().map(ToString::to_string).collect())
-        }
-    }
+            serde_json::from_value::<MultiClusterSpec>(payload_alone).ok()?.settings().ok()
+        })
+    });
+    (settings, errors.iter().map(ToString::to_string).collect())
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ mod lint;
 mod offline;
 mod render;
 mod text;
+mod validate;
 mod warnings;
 
 use args::{InputArgs, PayloadCommand};

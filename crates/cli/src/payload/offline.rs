@@ -1,8 +1,9 @@
 //! The daemon's own plan of a payload, made without a cluster.
 
-use flagship_payload::{Catalog, Manifest, Objection, Plan, Reach};
+use flagship_payload::{Catalog, Manifest, Objection, Plan, Reach, SourceError, SourceText};
 
 use super::input::{Payload, manifests};
+use super::validate::builtin;
 use super::warnings::{Seen, warnings};
 
 /// What can be said of a payload without a cluster.
@@ -21,7 +22,9 @@ pub(super) fn look(payload: &Payload, beside: &[Manifest], reach: Reach) -> Outl
     let mut seen = Seen { payload, assumed: Vec::new(), plan: None };
     // Of a payload that is elsewhere, or that has no usable field, it would only be said that it is empty.
     let texts = payload.texts();
-    if !texts.is_empty() || (payload.parts.is_empty() && failures.is_empty()) {
+    if texts.iter().map(|text| text.text.len()).sum::<usize>() > SourceText::MAX_BYTES {
+        failures.push(SourceError::TooLong.to_string());
+    } else if !texts.is_empty() || (payload.parts.is_empty() && failures.is_empty()) {
         match manifests(&texts) {
             Err(errors) => failures.extend(errors.iter().map(ToString::to_string)),
             Ok(manifests) => {
@@ -34,7 +37,9 @@ pub(super) fn look(payload: &Payload, beside: &[Manifest], reach: Reach) -> Outl
             }
         }
     }
-    let warnings = warnings(&seen);
+    let fields = builtin::check(seen.plan.as_ref().map(Plan::objects).unwrap_or_default());
+    failures.extend(fields.failures);
+    let warnings = [fields.warnings, warnings(&seen)].concat();
     Outlook { plan: seen.plan.filter(|_| failures.is_empty()), failures, warnings }
 }
 

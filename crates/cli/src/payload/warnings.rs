@@ -21,12 +21,17 @@ pub(super) fn warnings(seen: &Seen) -> Vec<String> {
     let kinds = seen.assumed.iter().map(has_to_be_served);
     let data = seen.plan.iter().flat_map(|plan| plan.objects().iter().filter_map(data));
     let words = seen.plan.iter().flat_map(|plan| plan.objects().iter().filter_map(unknown_word));
+    let secrets = seen.plan.iter().flat_map(|plan| plan.objects().iter().filter_map(readable_secret));
+    let volumes =
+        seen.plan.iter().flat_map(|plan| plan.objects().iter().filter_map(|pvc| volume_name(plan, pvc)));
     let planned = seen.plan.iter().flat_map(|plan| plan.warnings().iter().map(ToString::to_string));
     read_otherwise(seen.payload)
         .into_iter()
         .chain(planned)
         .chain(parts)
         .chain(kinds)
+        .chain(secrets)
+        .chain(volumes)
         .chain(data)
         .chain(words)
         .collect()
@@ -46,6 +51,38 @@ fn unknown_word(object: &PlannedObject) -> Option<String> {
     (!known).then(|| {
         format!(
             "{place}: {id}: {DELETION_ANNOTATION} is {word:?}, which counts as keep: write keep or delete"
+        )
+    })
+}
+
+/// RBAC usually lets more people read MultiClusters and ConfigMaps than Secrets.
+fn readable_secret(object: &PlannedObject) -> Option<String> {
+    let (place, id) = (&object.place, &object.id);
+    let holder = match place.origin.as_str() {
+        _ if !id.group.is_empty() || id.kind != "Secret" => return None,
+        "spec.payload" => "MultiCluster",
+        origin if origin.starts_with("spec.payloadFrom[") && origin.contains("].configMapKeyRef") => {
+            "ConfigMap"
+        }
+        _ => return None,
+    };
+    object.body(Term::NONE)["data"].as_object().filter(|data| !data.is_empty())?;
+    Some(format!(
+        "{place}: whoever may read the {holder} can read {id}: put its manifest into a Secret, and name that in \
+         spec.payloadFrom with secretKeyRef"
+    ))
+}
+
+fn volume_name(plan: &Plan, object: &PlannedObject) -> Option<String> {
+    let (place, id) = (&object.place, &object.id);
+    let body =
+        (id.group.is_empty() && id.kind == "PersistentVolumeClaim").then(|| object.body(Term::NONE))?;
+    let volume = body["spec"]["volumeName"].as_str().filter(|name| !name.is_empty())?;
+    let is_volume = |other: &PlannedObject| other.id.kind == "PersistentVolume" && other.id.name == volume;
+    (!plan.objects().iter().any(is_volume)).then(|| {
+        format!(
+            "{place}: {id} binds only to the PersistentVolume {volume}: create that in every cluster, or remove \
+             spec.volumeName from the payloads of the other members"
         )
     })
 }

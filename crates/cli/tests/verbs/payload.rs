@@ -84,6 +84,34 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
             "spec.payload: is no text: write `payload: |`",
         ),
         (&multicluster("a", ""), "the payload is empty"),
+        (&multicluster("a", "  elction: {}\n"), "spec.elction: unknown field: write election"),
+        (&multicluster("a", "  mode: Quorum\n"), "spec.mode: unknown field: move it below election"),
+        (&multicluster("a", "  election: {mode: quorum}\n"), "write one of Availability, Quorum"),
+        (
+            &multicluster("a", "  election: {failbackDelay: 45}\n"),
+            "spec.election.failbackDelay: is a number: write a duration with its unit, as in 45s",
+        ),
+        (&multicluster("a", "  health: {promoteTimeout: 0}\n"), "as in 0s"),
+        (&multicluster("a", "  fleet: ['https://a:1']\n"), "spec.fleet[0]: is a URL: remove https://"),
+        (&multicluster("a", "  fleet: a\n"), "spec.fleet: is a string: write a list"),
+        (&multicluster("a", &format!("  payload: >\n{}", indented(WEB))), "write `payload: |`"),
+        (
+            &multicluster("a", "").replace("MultiCluster", "Multicluster"),
+            "kind: is Multicluster: write MultiCluster",
+        ),
+        (&multicluster("a", "").replace("kube-vip", "kubevip"), "write kube-vip.io/v1alpha1"),
+        (
+            &format!("{WEB}  replica: 3\n"),
+            "Deployment default/web: spec.replica: unknown field: write replicas",
+        ),
+        (
+            "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {}}",
+            "spec.template: is required",
+        ),
+        (
+            "{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {a: 'b c'}}",
+            "data.a: is not valid: write base64",
+        ),
         (&multicluster("a", "  payloadFrom: [{}]\n"), "spec.payloadFrom[0]: give exactly one of"),
     ];
     let mut unexpected = String::new();
@@ -95,6 +123,36 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
         }
     }
     assert!(unexpected.is_empty(), "{unexpected}");
+}
+
+#[tokio::test]
+async fn what_may_be_right_is_only_warned_of() {
+    let secret = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {key: hunter2}}";
+    let pvc = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: a}, spec: {volumeName: disk}}";
+    for (yaml, expected) in [
+        (
+            &*multicluster("a", &format!("  payload: '{secret}'\n")),
+            "may read the MultiCluster can read Secret shop/db",
+        ),
+        (secret, "0 warnings"),
+        (pvc, "binds only to the PersistentVolume disk"),
+        (&format!("{WEB}  fieldOfTomorrow: 1\n"), "spec.fieldOfTomorrow: unknown field, refused unless"),
+        ("{apiVersion: example.org/v1, kind: MultiCluster, metadata: {name: a}}", "has to serve it"),
+    ] {
+        let (exit, text) = of_file("lint", yaml, &[]).await;
+        assert!(
+            exit == Exit::Success && text.contains(expected) && !text.contains("hunter2"),
+            "{yaml}\n{text}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_broken_kubeconfig_is_not_quoted() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "users:\n- name: a\n  user:\n    token: hunter2\n\tas: me\n").unwrap();
+    let (_, said) = of_file("diff", PAGES, &["--kubeconfig", text(file.path())]).await;
+    assert!(said.contains(", column ") && !said.contains("hunter2"), "{said}");
 }
 
 #[tokio::test]
@@ -132,7 +190,7 @@ async fn a_report_for_programs_has_the_same_findings() {
 #[tokio::test]
 async fn data_that_does_not_come_along_is_warned_of() {
     let database = |more: &str| {
-        format!("{{apiVersion: apps/v1, kind: StatefulSet, metadata: {{name: db}}, spec: {{{more}}}}}")
+        format!("{}  {more}\n", WEB.replace("Deployment", "StatefulSet").replace("{name: web}", "{name: db}"))
     };
     let warned = async |more: &str| of_file("lint", &database(more), &[]).await;
     let (exit, text) = warned("volumeClaimTemplates: [{metadata: {name: data}}]").await;
