@@ -113,7 +113,7 @@ pub(crate) fn named_by_user() -> Result<Option<PathBuf>> {
 }
 
 /// The file that an environment variable names, if that is set.
-pub(crate) fn named_by(variable: &str) -> Result<Option<PathBuf>> {
+fn named_by(variable: &str) -> Result<Option<PathBuf>> {
     let Some(path) = std::env::var_os(variable).filter(|path| !path.is_empty()) else {
         return Ok(None);
     };

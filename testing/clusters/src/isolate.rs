@@ -59,7 +59,7 @@ pub async fn reexec_in_namespaces() -> Result<Isolation> {
     }
 }
 
-/// The body of a test that needs networks which can be cut. `name` is that of the test's function; the test is run again
+/// The body of a test that needs networks which can be cut. `name` is the name or path of its function; the test is run again
 /// inside of namespaces, and only there `body` runs.
 ///
 /// # Panics
@@ -125,7 +125,8 @@ fn path_of(name: &str) -> Result<String> {
         Command::new(own).args(["--list", "--format", "terse"]).output().context("list the tests")?;
     let listed = String::from_utf8(listed.stdout).context("the list of the tests")?;
     let paths = listed.lines().filter_map(|line| line.strip_suffix(": test"));
-    let found: Vec<_> = paths.filter(|path| path.rsplit("::").next() == Some(name)).collect();
+    let found: Vec<_> =
+        paths.filter(|path| *path == name || path.rsplit("::").next() == Some(name)).collect();
     match found.as_slice() {
         [path] => Ok((*path).to_owned()),
         found => bail!("{name} has to be the name of one test function, and is that of {}", found.len()),

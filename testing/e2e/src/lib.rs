@@ -10,4 +10,4 @@ mod world;
 
 pub use cut::cut_for;
 pub use http::http_get;
-pub use world::{Expect, Facts, World, e2e, e2e_from_previous, payload_since};
+pub use world::{Expect, Facts, World, e2e, e2e_from_release, payload_since};

@@ -60,21 +60,22 @@ pub fn e2e(name: &str, plans: Result<impl Into<Layout>>, body: impl AsyncFnOnce(
     run(name, Flagship::find, plans.map(Into::into), body);
 }
 
-/// As [`e2e`], on a fleet of the previous build's daemons in clusters with the previous build's manifests.
+/// As [`e2e`], on a fleet of a release's daemons in clusters with that release's manifests.
 ///
 /// # Panics
-/// If there is no previous build and none can be made: such a test is never skipped.
-pub fn e2e_from_previous(
+/// If the release cannot be found or built: such a test is never skipped.
+pub fn e2e_from_release(
     name: &str,
+    commit: &str,
     plans: Result<impl Into<Layout>>,
     body: impl AsyncFnOnce(&World) -> Result<()>,
 ) {
     // Outside of the namespaces, where there is a network, this builds it; inside, it is there.
-    let previous = Flagship::previous();
-    if let Err(error) = &previous {
+    let release = Flagship::release(commit);
+    if let Err(error) = &release {
         panic!("{error:?}");
     }
-    run(name, || previous, plans.map(Into::into), body);
+    run(name, || release, plans.map(Into::into), body);
 }
 
 fn run(

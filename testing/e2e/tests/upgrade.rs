@@ -1,5 +1,4 @@
-//! Two builds in one fleet: the previous commit's daemon and this one's. An update from one to the other, and the way
-//! back, is a restart like any other: nothing moves.
+//! A release and this build in one fleet. An upgrade, and a rollback, is a restart like any other: nothing moves.
 
 use std::time::{Duration, Instant};
 
@@ -7,15 +6,38 @@ use anyhow::{Context, Result, ensure};
 use clusters::daemon::Flagship;
 use clusters::fleet::Member;
 use clusters::watch::State;
-use flagship_e2e::{Expect, Facts, World, e2e_from_previous, http_get};
+use flagship_e2e::{Expect, Facts, World, e2e_from_release, http_get};
 use kube::ResourceExt;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// Longer than the restart grace: whoever had been given up for the restart would have been replaced by then.
 const STEADY: Duration = Duration::from_secs(8);
 /// How long daemons may take to find each other again: a link that was lost is tried again within seconds.
 const LINK_LIMIT: Duration = Duration::from_secs(20);
+
+/// Runs every scenario against one release, as `MODULE::SCENARIO`.
+macro_rules! release {
+    ($module:ident, $commit:literal) => {
+        release!($module, $commit:
+            a_rolling_update_in_either_order_moves_nothing_and_neither_does_the_way_back
+            each_build_replaces_a_killed_leader_of_the_other_and_gives_the_lead_back
+            a_quorum_fleet_on_defaults_changes_over_with_its_payload_untouched
+            data_that_the_release_applied_survives_moves_after_the_upgrade
+        );
+    };
+    ($module:ident, $commit:literal: $($scenario:ident)+) => {
+        mod $module {$(
+            #[test]
+            fn $scenario() {
+                super::$scenario(concat!(stringify!($module), "::", stringify!($scenario)), $commit);
+            }
+        )+}
+    };
+}
+
+release!(from_b94a776, "b94a776");
+release!(from_ed2d73d, "ed2d73d");
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -118,10 +140,8 @@ async fn remembered(world: &World, member: &Member) -> Result<[Value; 5]> {
     Ok([object.uid().into(), spec, status("heldTerm"), status("leader"), payload])
 }
 
-#[test]
-fn a_rolling_update_in_either_order_moves_nothing_and_neither_does_the_way_back() {
-    let name = "a_rolling_update_in_either_order_moves_nothing_and_neither_does_the_way_back";
-    e2e_from_previous(name, World::two(), async |world| {
+fn a_rolling_update_in_either_order_moves_nothing_and_neither_does_the_way_back(name: &str, release: &str) {
+    e2e_from_release(name, release, World::two(), async |world| {
         let (previous, new) = (&world.fleet.flagship, &Flagship::find()?);
         let (newyork, sheffield) = settle(world, previous).await?;
         let (since, before) = (Instant::now(), Reign::of(world)?);
@@ -164,10 +184,8 @@ async fn fails_over_and_back(world: &World, leader: &Flagship, standby: &Flagshi
     linked(world).await
 }
 
-#[test]
-fn each_build_replaces_a_killed_leader_of_the_other_and_gives_the_lead_back() {
-    let name = "each_build_replaces_a_killed_leader_of_the_other_and_gives_the_lead_back";
-    e2e_from_previous(name, World::two(), async |world| {
+fn each_build_replaces_a_killed_leader_of_the_other_and_gives_the_lead_back(name: &str, release: &str) {
+    e2e_from_release(name, release, World::two(), async |world| {
         let (previous, new) = (&world.fleet.flagship, &Flagship::find()?);
         let (newyork, sheffield) = settle(world, previous).await?;
         // The manifests come first in an update: the new daemon may need what they allow.
@@ -201,14 +219,12 @@ async fn lease_becomes(world: &World, lease: &Value) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn a_quorum_fleet_on_defaults_changes_over_with_its_payload_untouched() {
-    let name = "a_quorum_fleet_on_defaults_changes_over_with_its_payload_untouched";
+fn a_quorum_fleet_on_defaults_changes_over_with_its_payload_untouched(name: &str, release: &str) {
     let layout = World::two_in_quorum().map(|mut layout| {
         layout.plans[1].replicas = 2;
         layout
     });
-    e2e_from_previous(name, layout, async |world| {
+    e2e_from_release(name, release, layout, async |world| {
         let (previous, new) = (&world.fleet.flagship, &Flagship::find()?);
         let (newyork, sheffield) = world.settle_in_quorum().await?;
         world.condition("sheffield", "SplitBrainProtected", "True", "SecondReplica").await?;
@@ -237,5 +253,61 @@ fn a_quorum_fleet_on_defaults_changes_over_with_its_payload_untouched() {
         roll_replicas(world, sheffield, previous).await?;
         lease_becomes(world, &old_lease).await?;
         before.unbroken(world, since, "the leader rolled back")
+    });
+}
+
+/// Added to the payload: a PVC.
+const DATA: &str = "
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: data}
+spec:
+  storageClassName: manual
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 1Gi}}
+";
+
+/// The UID of the PVC, which must exist and not be terminating.
+async fn data_uid(world: &World, member: &Member) -> Result<String> {
+    let pvc = world.get(member, "v1", "PersistentVolumeClaim", "data").await?;
+    let uid = pvc.filter(|pvc| pvc.metadata.deletion_timestamp.is_none()).and_then(|pvc| pvc.uid());
+    uid.with_context(|| format!("the PVC was deleted in {}", member.name()))
+}
+
+fn data_that_the_release_applied_survives_moves_after_the_upgrade(name: &str, release: &str) {
+    let plans = World::two().map(|mut plans| {
+        for plan in &mut plans {
+            let payload = format!("{}{DATA}", plan.object["spec"]["payload"].as_str().unwrap_or_default());
+            plan.set("payload", payload.into());
+        }
+        plans
+    });
+    e2e_from_release(name, release, plans, async |world| {
+        let (previous, new) = (&world.fleet.flagship, &Flagship::find()?);
+        // These clusters have no provisioner. b94a776 deletes newyork's first PVC, which leaves its volume Released.
+        for (member, volume) in world.fleet.members.iter().flat_map(|member| [(member, "a"), (member, "b")]) {
+            let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": volume},
+                "spec": {"storageClassName": "manual", "capacity": {"storage": "1Gi"},
+                    "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/data"}}});
+            member.cluster.apply(volume).await?;
+        }
+        let (newyork, sheffield) = settle(world, previous).await?;
+        let applied = data_uid(world, sheffield).await?;
+        let kept = if release == "b94a776" { None } else { Some(data_uid(world, newyork).await?) };
+        for member in [newyork, sheffield] {
+            member.cluster.update(new.deploy()).await?;
+        }
+        roll(world, [newyork, sheffield], new, "update").await?;
+
+        for (rank, from, to) in [(20, sheffield, newyork), (5, newyork, sheffield)] {
+            world.patch(newyork, json!({"spec": {"rank": rank}})).await?;
+            to.wait_leading(MINUTE).await?;
+            from.wait_gone(MINUTE).await?;
+            ensure!(data_uid(world, sheffield).await? == applied, "sheffield's data was recreated");
+            let in_newyork = data_uid(world, newyork).await?;
+            ensure!(kept.as_ref().is_none_or(|kept| *kept == in_newyork), "newyork's data was recreated");
+        }
+        Ok(())
     });
 }

@@ -1,9 +1,8 @@
-//! The daemon of an earlier commit, for fleets in which two builds meet.
+//! The daemon of a release, for fleets in which two builds meet.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
@@ -11,76 +10,47 @@ use serde_json::Value;
 use crate::daemon::{self, Flagship};
 use crate::progress;
 
-/// What the daemon is built from.
-const SOURCES: [&str; 5] = ["src", "crates", "proto", "Cargo.toml", "Cargo.lock"];
-/// The user's choice: a binary, with the `deploy` directory of its commit beside it.
-const VARIABLE: &str = "FLAGSHIP_PREVIOUS_BIN";
-/// A build that nobody has asked for in so long is not in use by a test that runs.
-const KEEP: Duration = Duration::from_secs(24 * 3600);
+/// Names a directory with `COMMIT/flagship` and `COMMIT/deploy` for each release, to use instead of building them.
+const VARIABLE: &str = "FLAGSHIP_RELEASES";
 const BINARY: &str = "flagship";
 /// The debug information of an earlier commit's daemon. Crates from a registry have none, whatever this says.
 const OWN_DEBUG: &str = "line-directives-only";
 const MANIFESTS: &str = "deploy";
 
 impl Flagship {
-    /// The build before this one: `$FLAGSHIP_PREVIOUS_BIN`, else that of the newest commit whose daemon differs from
-    /// this checkout's, which is `HEAD` if the daemon's sources have changes that are not committed. It is built once
-    /// (half a minute on two cores, more if it was made of other crates) and kept with its manifests below
-    /// `target/previous`. Processes that need it at once build it once.
+    /// The release of this commit. Unless `$FLAGSHIP_RELEASES` has it, it is built from the history and kept with its
+    /// manifests below `target/releases`. Concurrent callers build it once.
     ///
     /// # Errors
-    /// If there is no such commit here, with what to do, or if its build fails.
-    pub fn previous() -> Result<Self> {
-        if let Some(path) = daemon::named_by(VARIABLE)? {
-            let dir = path.parent().context("a file is in a directory")?;
-            return released(dir, path.clone()).with_context(|| {
-                format!("{VARIABLE}: put the {MANIFESTS} directory of that commit beside the binary")
-            });
+    /// If the clone lacks the commit, or if its build fails.
+    pub fn release(commit: &str) -> Result<Self> {
+        if let Some(dir) = std::env::var_os(VARIABLE).filter(|dir| !dir.is_empty()) {
+            return released(&Path::new(&dir).join(commit)).context(VARIABLE);
         }
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let commit = predecessor(&root).with_context(|| {
-            format!(
-                "the previous build's daemon is needed beside this one: run from a clone with its history \
-                 (git fetch --unshallow), or set {VARIABLE} to a {BINARY} of another build that has the \
-                 {MANIFESTS} directory of its commit beside it"
-            )
-        })?;
         let dirs = Directories::of(&root)?;
-        let dir = dirs.target.join("previous");
+        let dir = dirs.target.join("releases");
         fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
-        let lock = File::create(dir.join("lock")).context("create the lock of the previous build")?;
-        lock.lock().context("lock the previous build")?;
+        let lock = File::create(dir.join("lock")).context("create the lock of the release builds")?;
+        lock.lock().context("lock the release builds")?;
         let profile = if cfg!(debug_assertions) { "debug" } else { "release" };
         let kept = dir.join(format!("{commit}.{profile}"));
         if !kept.is_dir() {
-            remove_old(&dir);
             build(&root, &commit, &dir, &dirs.build, &kept)
                 .with_context(|| format!("the daemon of commit {commit}"))?;
         }
-        let asked_for = File::open(&kept).and_then(|kept| kept.set_modified(SystemTime::now()));
-        asked_for.with_context(|| format!("note the use of {}", kept.display()))?;
-        released(&kept, kept.join(BINARY))
+        released(&kept)
     }
 }
 
-/// A binary with the manifests in the directory.
-fn released(dir: &Path, path: PathBuf) -> Result<Flagship> {
-    let manifests = dir.join(MANIFESTS);
+/// The binary and the manifests in a directory.
+fn released(dir: &Path) -> Result<Flagship> {
+    let (binary, manifests) = (dir.join(BINARY), dir.join(MANIFESTS));
     if !manifests.join("install.yaml").is_file() {
         bail!("{} has no install.yaml", manifests.display());
     }
-    Ok(Flagship::with_manifests(path, manifests))
-}
-
-/// The newest commit on the way back from the checkout whose daemon is not the checkout's. On that way a merge is one
-/// step.
-fn predecessor(root: &Path) -> Result<String> {
-    let of_sources = |args: &[&str]| git(root, &[args, &["--"], &SOURCES].concat(), None);
-    if !of_sources(&["status", "--porcelain"])?.is_empty() {
-        return git(root, &["rev-parse", "HEAD"], None);
-    }
-    let newest = of_sources(&["rev-list", "--first-parent", "-1", "HEAD"])?;
-    git(root, &["rev-parse", "--verify", &format!("{newest}^")], None)
+    let binary = binary.canonicalize().with_context(|| format!("find {}", binary.display()))?;
+    Ok(Flagship::with_manifests(binary, manifests))
 }
 
 /// Runs git and returns what it said, without the end of the line.
@@ -142,6 +112,8 @@ fn build(root: &Path, commit: &str, dir: &Path, shared: &Path, kept: &Path) -> R
             // cargo takes a crate at the same place in both for the same one, unless its profile differs. Nobody else
             // asks for this one.
             command.env("CARGO_BUILD_BUILD_DIR", shared).env("CARGO_PROFILE_DEV_DEBUG", OWN_DEBUG);
+            // b94a776 lacks this setting and default members, and would share no dependency without them.
+            command.args(["--config", r#"profile.dev.package."*".debug=false"#, "--workspace"]);
         } else {
             command.env("CARGO_BUILD_BUILD_DIR", &target);
         }
@@ -157,7 +129,8 @@ fn build(root: &Path, commit: &str, dir: &Path, shared: &Path, kept: &Path) -> R
 /// whatever differs from the last ones here.
 fn check_out(root: &Path, commit: &str, dir: &Path, to: &Path) -> Result<()> {
     let index = dir.join("index");
-    git(root, &["read-tree", commit], Some(&index))?;
+    git(root, &["read-tree", commit], Some(&index))
+        .with_context(|| format!("fetch the history (git fetch --unshallow), or set {VARIABLE}"))?;
     let prefix = format!("--prefix={}/", to.to_str().context("the target directory's name is not UTF-8")?);
     git(root, &["checkout-index", "--all", "--force", &prefix], Some(&index))?;
     fs::remove_file(&index).context("remove the index")
@@ -169,17 +142,6 @@ fn remove(dir: &Path) -> Result<()> {
             Err(error).with_context(|| format!("remove {}", dir.display()))
         }
         _ => Ok(()),
-    }
-}
-
-/// Removes the builds of other commits that no test can still use.
-fn remove_old(dir: &Path) {
-    let Ok(entries) = fs::read_dir(dir) else { return };
-    for path in entries.filter_map(|entry| Some(entry.ok()?.path())) {
-        let age = fs::metadata(&path).and_then(|data| data.modified()).ok().and_then(|at| at.elapsed().ok());
-        if path.join(BINARY).is_file() && age.is_some_and(|age| age > KEEP) {
-            let _ = fs::remove_dir_all(path);
-        }
     }
 }
 
@@ -206,28 +168,14 @@ mod tests {
     }
 
     #[test]
-    fn the_predecessor_is_the_newest_commit_with_another_daemon() {
-        let dir = tempfile::tempdir().unwrap();
-        let all: [&[&str]; 4] = [&["src/main.rs"], &["README.md"], &["crates/a.rs"], &["docs/b.md"]];
-        let commits = repository(dir.path(), &all);
-        assert_eq!(predecessor(dir.path()).unwrap(), commits[1]);
-        fs::write(dir.path().join("README.md"), "more").unwrap();
-        assert_eq!(predecessor(dir.path()).unwrap(), commits[1], "that is not the daemon's");
-        fs::write(dir.path().join("src/new.rs"), "more").unwrap();
-        assert_eq!(predecessor(dir.path()).unwrap(), commits[3], "HEAD, as what is here differs from it");
-    }
-
-    #[test]
-    fn without_an_earlier_commit_there_is_no_predecessor() {
-        let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let all: [&[&str]; 2] = [&["src/main.rs"], &["crates/a.rs"]];
-        let commits = repository(dir.path(), &all);
-        assert_eq!(predecessor(dir.path()).unwrap(), commits[0]);
+    fn a_shallow_clone_is_told_how_to_get_a_release() {
+        let [dir, copy, out] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let commits = repository(dir.path(), &[&["src/main.rs"], &["crates/a.rs"]]);
         let url = format!("file://{}", dir.path().display());
-        let to = copy.path().to_str().unwrap();
-        git(dir.path(), &["clone", "--quiet", "--depth=1", &url, to], None).unwrap();
-        assert!(predecessor(copy.path()).is_err(), "a shallow clone");
-        assert!(predecessor(&std::env::temp_dir()).is_err(), "no clone at all");
+        git(dir.path(), &["clone", "--quiet", "--depth=1", &url, copy.path().to_str().unwrap()], None)
+            .unwrap();
+        let error = check_out(copy.path(), &commits[0], out.path(), &out.path().join("source")).unwrap_err();
+        assert!(error.to_string().contains("git fetch --unshallow"), "{error:#}");
     }
 
     #[test]
@@ -245,11 +193,11 @@ mod tests {
     #[test]
     fn a_binary_without_its_manifests_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let binary = dir.path().join(BINARY);
-        assert!(released(dir.path(), binary.clone()).is_err());
+        fs::write(dir.path().join(BINARY), "").unwrap();
+        assert!(released(dir.path()).is_err());
         fs::create_dir(dir.path().join(MANIFESTS)).unwrap();
         fs::write(dir.path().join(MANIFESTS).join("install.yaml"), "").unwrap();
-        let found = released(dir.path(), binary).unwrap();
+        let found = released(dir.path()).unwrap();
         assert_eq!(found.deploy(), dir.path().join(MANIFESTS));
     }
 }
