@@ -11,6 +11,7 @@
 //! belong to it.
 
 mod configuration;
+mod deprecated;
 mod election;
 mod fencing;
 mod force;
@@ -32,6 +33,8 @@ mod vote;
 mod voters;
 mod waiting;
 
+#[allow(deprecated)]
+pub use deprecated::{Config, Standing};
 pub use election::Election;
 pub use io::{
     Ascent, AscentReason, CalledOff, Claim, Diagnosis, Directive, Event, Input, Lapse, Message, NoForce,

@@ -2,6 +2,7 @@
 //! defines the ports (links, signer, durable store, leadership) and knows neither gRPC nor Kubernetes.
 
 mod clock;
+mod deprecated;
 mod driver;
 mod handle;
 mod machine;

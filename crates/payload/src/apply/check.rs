@@ -62,6 +62,9 @@ pub struct Checked {
     refused: Vec<Failure>,
 }
 
+// Part of release b94a776's API. It holds because JSON has no NaN.
+impl Eq for Checked {}
+
 /// What was found out about one object.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Verdict {
