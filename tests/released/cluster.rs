@@ -1,6 +1,7 @@
 //! A daemon of this build in a cluster that has these objects already. The API server is a function, and nobody is
 //! joined: what counts is what a member would begin with.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -87,8 +88,10 @@ impl Call<'_> {
         let path = self.path.trim_end_matches("/status");
         if let Some(object) = objects.iter_mut().find(|object| path == place(object, true)) {
             let mut changed = object.clone();
-            // With objects that have no lists to be merged, a server-side apply does the same. A GET sends nothing.
-            if self.sent.is_object() {
+            // A GET sends nothing.
+            if self.sent.is_object() && self.query.contains("dryRun") {
+                apply(&mut changed, &self.sent);
+            } else if self.sent.is_object() {
                 json_patch::merge(&mut changed, &self.sent);
             }
             if !self.query.contains("dryRun") {
@@ -98,15 +101,32 @@ impl Call<'_> {
         }
         let is_in = |object: &&Value| path == place(object, false) || path == everywhere(object);
         let items: Vec<&Value> = objects.iter().filter(is_in).collect();
-        match (items.is_empty(), self.method) {
-            (false, "GET") => (200, json!({"metadata": {"resourceVersion": "1"}, "items": items})),
+        let is_served = objects.iter().any(|object| path.ends_with(&format!("/{}", plural(object))));
+        match (is_served, self.method) {
+            (true, "GET") => (200, json!({"metadata": {"resourceVersion": "1"}, "items": items})),
             // Leases and Events: nobody else has any.
             (_, "POST" | "PUT") => (200, self.sent),
+            (_, "PATCH") if self.query.contains("dryRun") => (201, self.sent),
             _ => (
                 404,
                 json!({"kind": "Status", "status": "Failure", "code": 404, "reason": "NotFound", "message": path}),
             ),
         }
+    }
+}
+
+/// Approximates a server-side apply: items of a list keep their defaults, and `stringData` is write-only.
+fn apply(live: &mut Value, sent: &Value) {
+    match (live, sent) {
+        (Value::Object(live), Value::Object(sent)) => {
+            for (key, value) in sent.iter().filter(|(key, _)| *key != "stringData") {
+                apply(live.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(live), Value::Array(sent)) if live.len() == sent.len() => {
+            live.iter_mut().zip(sent).for_each(|(live, sent)| apply(live, sent));
+        }
+        (live, sent) => *live = sent.clone(),
     }
 }
 
@@ -139,13 +159,18 @@ fn place(object: &Value, itself: bool) -> String {
 /// The kinds of these objects, as the API server tells them under `/api` or `/apis`.
 fn served(path: &str, objects: &[Value]) -> Value {
     let known = objects.iter().filter(|object| group(object).starts_with(&format!("{path}/")));
-    let groups = known.map(|object| {
+    let mut versions: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for object in known {
         let version = object["apiVersion"].as_str().unwrap();
         let (group, version) = version.split_once('/').unwrap_or(("", version));
         let kind = json!({"group": group, "version": version, "kind": object["kind"]});
         let resource = json!({"resource": plural(object), "responseKind": kind, "scope": "Namespaced",
             "singularResource": "", "verbs": ["get", "list", "patch"]});
-        json!({"metadata": {"name": group}, "versions": [{"version": version, "resources": [resource]}]})
+        versions.entry((group, version)).or_default().insert(plural(object), resource);
+    }
+    let groups = versions.into_iter().map(|((group, version), resources)| {
+        let resources: Vec<_> = resources.into_values().collect();
+        json!({"metadata": {"name": group}, "versions": [{"version": version, "resources": resources}]})
     });
     let mut groups: Vec<_> = groups.collect();
     // No API server has none.

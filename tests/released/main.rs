@@ -1,13 +1,16 @@
-//! What users stored with the first release opens whole in this build. The files beside this are what that release wrote,
+//! What users stored with a release opens whole in this build. The files beside this are what the releases wrote,
 //! and are frozen: README.md says why, docs/dev/formats.md what to do when a format has to change.
 
 #![allow(clippy::unwrap_used, reason = "a test; clippy exempts only its test functions")]
 
 mod cluster;
+mod deprecated;
+mod ed2d73d;
 mod multicluster;
 mod other_builds;
 mod payload;
 mod pki;
+mod rust_api;
 mod witness;
 
 use std::fs;

@@ -29,11 +29,15 @@ fn lost(path: &str, old: &Value, new: &Value) -> Vec<String> {
 
 #[test]
 fn an_object_of_the_first_release_opens_whole() {
-    let files = fs::read_dir(released("multicluster")).unwrap();
+    assert_opens_whole("multicluster", 6);
+}
+
+pub(crate) fn assert_opens_whole(dir: &str, count: usize) {
+    let files = fs::read_dir(released(dir)).unwrap();
     let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
     let mut objects = 0;
     for name in names {
-        let stored = read(&format!("multicluster/{name}"));
+        let stored = read(&format!("{dir}/{name}"));
         let object: MultiCluster =
             serde_json::from_value(stored.clone()).unwrap_or_else(|error| panic!("{name}: {error}"));
         let lost = lost("", &stored, &serde_json::to_value(&object).unwrap());
@@ -43,7 +47,7 @@ fn an_object_of_the_first_release_opens_whole() {
         assert_eq!(Inventory::from_status(&inventory).to_status(), inventory, "{name}");
         objects += 1;
     }
-    assert_eq!(objects, 6, "none may go");
+    assert_eq!(objects, count, "none may go");
 }
 
 /// What a daemon begins with that finds this object.

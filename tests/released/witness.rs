@@ -20,7 +20,7 @@ use crate::multicluster::{PROMISE, assert_remembered, availability, name, paused
 const PATIENCE: Duration = Duration::from_secs(30);
 const FLEETS: [&str; 3] = ["federation", "flotte-é=1", "harbour"];
 
-fn open(dir: &Path) -> Result<Witness, StateError> {
+fn open(dir: &Path, fleets: &[&str]) -> Result<Witness, StateError> {
     let fleet = |callsign: &str| FleetSettings {
         callsign: callsign.parse().unwrap(),
         member: Some(name("witness")),
@@ -28,7 +28,7 @@ fn open(dir: &Path) -> Result<Witness, StateError> {
         admit: None,
     };
     let settings = Settings {
-        fleets: FLEETS.map(fleet).into(),
+        fleets: fleets.iter().copied().map(fleet).collect(),
         address: None,
         beat_interval: Duration::from_secs(1),
         silence_floor: Duration::from_secs(3),
@@ -52,13 +52,13 @@ impl Joiner for Fleets {
 }
 
 /// What the witness of each fleet begins with.
-async fn begun_from(dir: &Path) -> BTreeMap<String, MachineConfig> {
+pub(crate) async fn begun_from(dir: &Path, callsigns: &[&str]) -> BTreeMap<String, MachineConfig> {
     let (told, mut begun) = mpsc::unbounded_channel();
-    let witness = open(dir).unwrap();
+    let witness = open(dir, callsigns).unwrap();
     let stop = CancellationToken::new();
     let running = tokio::spawn(witness.run(Arc::new(Fleets(told)), stop.clone()));
     let mut fleets = BTreeMap::new();
-    while fleets.len() < FLEETS.len() {
+    while fleets.len() < callsigns.len() {
         let machine = tokio::time::timeout(PATIENCE, begun.recv()).await.expect("in time").unwrap();
         fleets.insert(machine.callsign.to_string(), machine);
     }
@@ -99,7 +99,7 @@ async fn a_state_directory_of_the_first_release_opens_whole() {
         full(),
         ElectionRecord { vote: vote(2, "leeds"), promise: Some(PROMISE), ..record(2, "leeds", harbour) },
     ];
-    let begun = begun_from(dir.path()).await;
+    let begun = begun_from(dir.path(), &FLEETS).await;
     for (fleet, expected) in FLEETS.into_iter().zip(&expected) {
         assert_remembered(&begun[fleet], expected);
         assert!(begun[fleet].epoch > Epoch(1_797_566_716_645) || fleet == "flotte-é=1", "{fleet}");
@@ -125,7 +125,7 @@ async fn a_state_directory_of_the_first_release_opens_whole() {
     assert_eq!(peers("harbour"), expected);
 
     // What this build has written by now is no less.
-    let again = begun_from(dir.path()).await;
+    let again = begun_from(dir.path(), &FLEETS).await;
     for fleet in FLEETS {
         assert_eq!(again[fleet].restored, begun[fleet].restored, "{fleet}");
         assert!(again[fleet].epoch > begun[fleet].epoch, "{fleet}");
@@ -137,7 +137,7 @@ async fn a_state_directory_of_the_first_release_serves_one_process() {
     let dir = copy_of("witness");
     let lock = fs::File::open(dir.path().join("flagship.lock")).unwrap();
     lock.lock().unwrap();
-    let refused = open(dir.path()).map(drop).unwrap_err();
+    let refused = open(dir.path(), &FLEETS).map(drop).unwrap_err();
     assert!(matches!(refused, StateError::InUse(_)), "a witness of that release is still there: {refused}");
 }
 
@@ -149,7 +149,7 @@ fn a_torn_record_of_the_first_release_is_named() {
     let edited = String::from_utf8(whole.clone()).unwrap().replace("\"term\": 2", "\"term\": 1");
     for damaged in [&whole[..whole.len() / 2], b"", edited.as_bytes()] {
         fs::write(&file, damaged).unwrap();
-        let refused = open(dir.path()).map(drop).unwrap_err();
+        let refused = open(dir.path(), &FLEETS).map(drop).unwrap_err();
         assert!(
             matches!(&refused, StateError::Unreadable { file: named, .. } if *named == file),
             "{refused}"
@@ -160,6 +160,6 @@ fn a_torn_record_of_the_first_release_is_named() {
     fs::write(&file, &whole).unwrap();
     let unfinished = dir.path().join(".flagship-unfinished-a1b2c3");
     fs::write(&unfinished, &whole[..100]).unwrap();
-    open(dir.path()).unwrap();
+    open(dir.path(), &FLEETS).unwrap();
     assert!(!unfinished.exists());
 }
