@@ -3,6 +3,7 @@
 # needs: argocd git helm redis-server github.com/argoproj/argo-cd/v3@v3.5.7
 source "$ROOT/testing/ecosystem/lib/scenario.sh"
 source "$ROOT/testing/ecosystem/lib/argo-cd.sh"
+source "$ROOT/testing/ecosystem/lib/kept.sh"
 HUB=newyork
 CHART=repository/examples/argo-cd/member
 
@@ -32,6 +33,12 @@ install_argo
 for file in "$EXAMPLES"/argo-cd/settings/*; do hub patch configmap argocd-cm --patch-file "$file" >/dev/null; done
 git init --quiet repository
 (cd "$ROOT" && cp -r --parents deploy/chart examples/argo-cd "$HOME/repository")
+kept_manifests >>$CHART/payload.yaml
+cat >>$CHART/payload.yaml <<'EOF'
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: files}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
+EOF
+for member in newyork sheffield; do volumes $member files; done
 commit "Add the fleet"
 for member in newyork sheffield; do add_cluster $member; done
 for server in "${ARGO_SERVERS[@]}"; do start_argo $server 1; done
@@ -67,6 +74,8 @@ act sheffield pause
 shows sheffield 'Healthy .pause refused .*newyork leads'
 
 step "actions move the lead there and back"
+use_kept newyork
+data=$(kept newyork)
 act newyork switchover
 eventually leads sheffield
 shows sheffield 'Healthy .*Leading'
@@ -76,6 +85,7 @@ says 'has no member' switch_to sheffield 'new"york'
 says '^\{\}$' switch_to sheffield newyork
 eventually leads newyork
 shows newyork 'Healthy Leading'
+keeps "$data" newyork
 
 step "none of that was drift: Argo CD has not synced again"
 refresh --all

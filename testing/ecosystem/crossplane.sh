@@ -5,10 +5,25 @@ source "$ROOT/testing/ecosystem/lib/scenario.sh"
 source "$ROOT/testing/ecosystem/lib/operators.sh"
 source "$ROOT/testing/ecosystem/lib/crossplane.sh"
 
+# A PVC in the composition, which belongs to the composite.
+cp -r "$EXAMPLE/crossplane" .
+cat >>crossplane/definition.yaml <<'EOF'
+          ---
+          apiVersion: v1
+          kind: PersistentVolumeClaim
+          metadata:
+            name: logs
+            namespace: default
+            annotations:
+              gotemplating.fn.crossplane.io/composition-resource-name: logs
+              gotemplating.fn.crossplane.io/ready: "True"
+          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+EOF
 for cluster in newyork sheffield; do
   install_crossplane $cluster
-  volumes $cluster db
-  k $cluster apply -f "$EXAMPLE/crossplane" >/dev/null
+  volumes $cluster db logs
+  k $cluster apply -f crossplane >/dev/null
+  add_kept $cluster
   eventually k $cluster get databases
 done
 
@@ -19,7 +34,9 @@ eventually says '^False.*Database.*has not looked at it' condition newyork Ready
 start_crossplane newyork
 eventually leads newyork
 says Running k newyork get pods -l app=db
-data=$(claims newyork)
+use_kept newyork
+eventually says logs kept newyork
+data=$(kept newyork)
 
 step "a rolling update of Crossplane touches nothing"
 before=$(lead newyork db)
@@ -42,5 +59,6 @@ says Z k sheffield get xdatabases -o 'jsonpath={.items[0].metadata.deletionTimes
 start_crossplane sheffield
 eventually none sheffield databases,xdatabases,deployments,pods
 eventually stands_by sheffield
-same "$data" "$(claims newyork)"
+keeps "$data" newyork
+says "^$(k newyork get xdatabases -o 'jsonpath={..metadata.uid}')$" k newyork get pvc logs -o 'jsonpath={..ownerReferences[*].uid}'
 ask never-twice db

@@ -21,9 +21,11 @@ for cluster in newyork sheffield; do
   start_flux $cluster source kustomize helm
   sed "s|https://git.example.com|$GIT_URL|" "$EXAMPLE/flux/source.yaml" |
     k $cluster apply -f - -f "$EXAMPLE/flux/rbac.yaml" -f "$EXAMPLE/flux/payload.yaml" >/dev/null
+  add_kept $cluster
 done
 
 step "the leader is ready when both say so"
+export RECLAIM=Delete
 volumes sheffield db queue cache data-logs-0
 volumes newyork db cache data-logs-0
 start_fleet
@@ -42,16 +44,18 @@ for cluster in newyork sheffield; do reconcile $cluster gitrepository/apps; done
 eventually says '^True' condition newyork Ready helmrelease/cache
 eventually leads newyork
 same "$before" "$(lead newyork db && identity newyork queue)"
-data=$(claims newyork)
+use_kept newyork
+eventually says cache kept newyork
+data=$(kept newyork cache)
 
-step "the claim of that nested one is warned of, and its author marks it"
-eventually says 'Claim cache belongs to HelmRelease' k newyork events --for multicluster/newyork
-same 1 "$(k newyork events --for multicluster/newyork | grep -c 'belongs to')"
-yq -yi '.spec.commonMetadata.annotations["helm.sh/resource-policy"] = "keep"' git/apps/db/cache.yaml
-commit apps "Keep the cache"
-for cluster in newyork sheffield; do reconcile $cluster gitrepository/apps; done
-eventually says '^True UpgradeSucceeded' condition newyork Ready helmrelease/cache
-eventually leads newyork
+step "Helm would delete the PVC of that nested one: moves are refused until the daemon may retain its volume"
+eventually says 'default/cache would be deleted with HelmRelease' k newyork events --for multicluster/newyork
+same 1 "$(k newyork events --for multicluster/newyork | grep -c 'would be deleted')"
+eventually refuses 'default/cache would be deleted' sheffield
+k newyork annotate multicluster newyork kube-vip.io/ignore-preflight=volumes >/dev/null
+eventually flagship switchover --to sheffield --dry-run
+k newyork annotate multicluster newyork kube-vip.io/ignore-preflight- >/dev/null
+for cluster in newyork sheffield; do k $cluster apply -f "$ROOT/deploy/extra/volumes.yaml" >/dev/null; done
 
 step "the successor waits for the pods of each, and the claims stay"
 for app in db queue cache; do hold_pods newyork $app; done
@@ -65,7 +69,7 @@ release_pods newyork queue
 waits_for_pod newyork sheffield cache
 release_pods newyork cache
 eventually leads sheffield
-same "$data" "$(claims newyork)"
+none newyork pvc cache
 
 step "what suspended ones leave behind: workloads are deleted, a custom resource is left to people"
 k sheffield patch kustomization/db helmrelease/queue --type merge --patch '{"spec": {"suspend": true}}' >/dev/null
@@ -79,6 +83,8 @@ k sheffield patch helmrelease cache --type merge \
 k sheffield delete helmrelease cache --wait=false >/dev/null
 eventually leads newyork
 none sheffield deployments,pods
+eventually keeps "$data" newyork cache
+eventually says '^Delete$' k newyork get pv cache -o 'jsonpath={.spec.persistentVolumeReclaimPolicy}'
 k sheffield patch helmrelease cache --type merge --patch '{"metadata": {"finalizers": null}}' >/dev/null
 
 step "a leader that loses its lease ends the pods itself while Flux is down"
@@ -88,10 +94,14 @@ lose_lease newyork sheffield
 for controller in kustomize helm; do start_flux_controller newyork $controller; done
 eventually none newyork kustomizations,helmreleases,deployments,pods
 eventually stands_by newyork
-same "$data" "$(claims newyork)"
+eventually none newyork pvc cache
+keeps "$(grep -v ^cache <<<"$data")" newyork
+says '^Retain$' k newyork get pv cache -o 'jsonpath={.spec.persistentVolumeReclaimPolicy}'
 for app in db queue cache; do ask never-twice $app; done
 
 step "the Namespace of a nested Kustomization would take a marked claim with it, and is warned of"
+k sheffield delete -f "$ROOT/deploy/extra/volumes.yaml" >/dev/null
+volumes sheffield shop/db
 mkdir git/apps/shop
 k sheffield create namespace shop --dry-run=client -o yaml >git/apps/shop/namespace.yaml
 k sheffield create rolebinding edit --clusterrole edit --group system:serviceaccounts --dry-run=client -o yaml \
@@ -101,4 +111,4 @@ yq -y -s '.[0] | .metadata.name = "shop" | .spec += {path: "./shop", targetNames
   >git/apps/db/shop.yaml
 commit apps "Add a shop"
 reconcile sheffield gitrepository/apps
-eventually says 'Claim db belongs to Namespace shop' k sheffield events --for multicluster/sheffield
+eventually says 'shop/db would be deleted with Namespace shop' k sheffield events --for multicluster/sheffield

@@ -5,10 +5,15 @@ source "$ROOT/testing/ecosystem/lib/scenario.sh"
 source "$ROOT/testing/ecosystem/lib/operators.sh"
 source "$ROOT/testing/ecosystem/lib/kro.sh"
 
+# A PVC in the graph, which kro would delete with the instance.
+yq '.spec.resources += [{id: "logs", readyWhen: ["${logs.status.phase == \"Bound\"}"], template: {
+  apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: {name: "logs"},
+  spec: {accessModes: ["ReadWriteOnce"], resources: {requests: {storage: "1Gi"}}}}}]' "$EXAMPLE/kro/definition.yaml" >graph.json
 for cluster in newyork sheffield; do
   install_kro $cluster
-  volumes $cluster db
-  k $cluster apply -f "$EXAMPLE/kro" >/dev/null
+  volumes $cluster db logs
+  k $cluster apply -f graph.json -f "$EXAMPLE/kro/payload.yaml" -f "$EXAMPLE/kro/rbac.yaml" >/dev/null
+  add_kept $cluster
   eventually k $cluster get databases
 done
 
@@ -19,7 +24,9 @@ eventually says '^False.*Database.*has not looked at it' condition newyork Ready
 start_kro newyork
 eventually leads newyork
 says Running k newyork get pods -l app=db
-data=$(claims newyork)
+use_kept newyork
+data=$(kept newyork)
+says logs echo "$data"
 
 step "a rolling update of kro touches nothing"
 before=$(lead newyork db)
@@ -41,18 +48,12 @@ lose_lease sheffield newyork
 start_kro sheffield
 eventually none sheffield databases,deployments,pods
 eventually stands_by sheffield
-same "$data" "$(claims newyork)"
+keeps "$data" newyork
+says "^$(k newyork get database db -o 'jsonpath={.metadata.uid}')$" k newyork get pvc logs -o 'jsonpath={.metadata.labels.kro\.run/instance-id}'
 
 step "and while kro runs, which makes anew what is missing"
 lose_lease newyork sheffield
 eventually stands_by newyork
 none newyork databases,deployments,pods
-same "$data" "$(claims newyork)"
+keeps "$data" newyork
 ask never-twice db
-
-step "a PersistentVolumeClaim in the graph would go with the instance, and is warned of"
-yq '.spec.resources += [{id: "logs", readyWhen: ["${logs.status.phase == \"Bound\"}"], template: {
-  apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: {name: "logs"},
-  spec: {accessModes: ["ReadWriteOnce"], resources: {requests: {storage: "1Gi"}}}}}]' "$EXAMPLE/kro/definition.yaml" |
-  k sheffield apply -f - >/dev/null
-eventually says 'PersistentVolumeClaim logs belongs to Database' k sheffield events --for multicluster/sheffield

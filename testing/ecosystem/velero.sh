@@ -5,6 +5,9 @@ source "$ROOT/testing/ecosystem/lib/scenario.sh"
 source "$ROOT/testing/ecosystem/lib/operators.sh"
 source "$ROOT/testing/ecosystem/lib/velero.sh"
 
+# claims CLUSTER: changes if one is deleted or replaced.
+claims() { k "$1" get pvc -o 'jsonpath={range .items[*]}{.metadata.uid}{.metadata.deletionTimestamp} {end}' | grep .; }
+
 # Takes all that newyork has but its data, without a word to the fleet.
 lose_newyork() {
   stop newyork-flagship KILL

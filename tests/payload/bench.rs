@@ -10,8 +10,9 @@ use flagship_payload::{
 };
 use flagship_types::Term;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Pod};
-use kube::api::{Api, DeleteParams, DynamicObject, ListParams, ObjectMeta, PostParams};
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams, ObjectMeta, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
+use serde_json::Value;
 
 pub(crate) struct Open {
     term: Term,
@@ -101,6 +102,29 @@ impl Bench {
         Api::namespaced_with(self.client.clone(), &self.owner.namespace, &resource)
     }
 
+    /// Creates or changes an object of this namespace as somebody else would. Returns it.
+    pub(crate) async fn write_as(&self, manager: &str, object: Value) -> DynamicObject {
+        let text = |value: &Value| value.as_str().unwrap().to_owned();
+        let (api, name) = (
+            self.objects(&text(&object["apiVersion"]), &text(&object["kind"])),
+            text(&object["metadata"]["name"]),
+        );
+        let field_manager = Some(manager.to_owned());
+        if api.get_opt(&name).await.unwrap().is_some() {
+            let params = PatchParams { field_manager, ..PatchParams::default() };
+            return api.patch(&name, &params, &Patch::Merge(object)).await.unwrap();
+        }
+        let params = PostParams { field_manager, ..PostParams::default() };
+        api.create(&params, &serde_json::from_value(object).unwrap()).await.unwrap()
+    }
+
+    /// The names of the objects of a core kind that are not being deleted.
+    pub(crate) async fn names(&self, kind: &str) -> Vec<String> {
+        let all = self.objects("v1", kind).list(&ListParams::default()).await.unwrap().into_iter();
+        let there = all.map(|one| one.metadata).filter(|one| one.deletion_timestamp.is_none());
+        there.filter_map(|one| one.name).filter(|name| name != "kube-root-ca.crt").collect()
+    }
+
     pub(crate) fn config_maps(&self) -> Api<ConfigMap> {
         Api::namespaced(self.client.clone(), &self.owner.namespace)
     }
@@ -122,4 +146,28 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
         assert!(begin.elapsed() < TIMEOUT, "not in time: {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// A namespaced kind of version v1 that takes any fields.
+pub(crate) fn definition(group: &str, kind: &str) -> String {
+    let plural = kind.to_lowercase() + "s";
+    format!(
+        "---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {{name: {plural}.{group}, annotations: {{api-approved.kubernetes.io: unapproved}}}}
+spec:
+  group: {group}
+  scope: Namespaced
+  names: {{kind: {kind}, plural: {plural}}}
+  versions:
+  - {{name: v1, served: true, storage: true, schema: {{openAPIV3Schema: {{type: object, x-kubernetes-preserve-unknown-fields: true}}}}}}
+"
+    )
+}
+
+/// The owner references of something that a controller creates for this object.
+pub(crate) fn owned_by(owner: &DynamicObject) -> Value {
+    let (types, metadata) = (owner.types.as_ref().unwrap(), &owner.metadata);
+    serde_json::json!([{"apiVersion": types.api_version, "kind": types.kind, "name": metadata.name, "uid": metadata.uid, "controller": true}])
 }

@@ -9,6 +9,7 @@ mod data;
 mod edits;
 mod exports;
 mod fitness;
+mod kept;
 mod kills;
 mod operators;
 mod others;
@@ -16,6 +17,7 @@ mod outside;
 mod preflight;
 mod serving;
 mod stop_trial;
+mod volumes;
 mod webhooks;
 
 #[test]
@@ -50,6 +52,14 @@ fn payloads_on_a_real_control_plane() {
         case!(operators::an_operator_outlives_its_resource);
         case!(operators::an_operator_outlives_its_resource_of_a_kind_that_was_there_before);
         case!(operators::a_young_kind_is_deleted_at_once);
+        case!(operators::a_planned_stop_ends_labelled_pods_and_those_that_outlive_their_resource);
+        case!(volumes::pvcs_at_any_depth_survive_both_stops_and_find_their_owner_again);
+        case!(volumes::a_volume_whose_pvc_is_deleted_is_bound_again);
+        case!(volumes::a_loss_that_cannot_be_prevented_is_an_obstacle);
+        case!(kept::keys_that_others_wrote_are_kept);
+        case!(kept::an_assigned_address_is_kept_unless_it_would_draw_traffic);
+        case!(kept::configuration_is_pruned_after_its_last_pod);
+        case!(kept::a_rollout_restart_survives_adoption_and_force);
         case!(edits::a_field_that_cannot_change_has_a_way_out);
         case!(edits::what_leaves_an_adopted_object_goes);
         case!(edits::one_refused_object_holds_up_nothing);

@@ -6,7 +6,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::json;
 
-use crate::bench::{Bench, until};
+use crate::bench::{Bench, config_map, definition, owned_by, until};
 
 const OPERATOR: &str = "
 apiVersion: queue.example.org/v1
@@ -119,4 +119,37 @@ spec:
     assert!(begin.elapsed() < Duration::from_secs(10), "the garbage collector was not waited for");
     let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
     definitions.delete("widgets.example.net", &DeleteParams::default()).await.unwrap();
+}
+
+/// The group ends like those of Kubernetes itself, as Gateway API's does.
+pub(crate) async fn a_planned_stop_ends_labelled_pods_and_those_that_outlive_their_resource(
+    client: &kube::Client,
+) {
+    let bench = Bench::new(client, "pt-labelled").await;
+    let yaml = definition("proxy.example.k8s.io", "Relay")
+        + &config_map("settings", "1")
+        + "---
+{apiVersion: proxy.example.k8s.io/v1, kind: Relay, metadata: {name: goes}}
+---
+{apiVersion: proxy.example.k8s.io/v1, kind: Relay, metadata: {name: stays, annotations: {kube-vip.io/deletion: keep}}}";
+    bench.run(&yaml, 1).await;
+    until("pods are admitted", async || !bench.names("ServiceAccount").await.is_empty()).await;
+    let relays = bench.objects("proxy.example.k8s.io/v1", "Relay");
+    let ours = json!({"kube-vip.io/multicluster": "pt-labelled.newyork"});
+    for (name, labels, owners) in [
+        ("labelled", &ours, json!([])),
+        ("owned", &json!({}), owned_by(&relays.get("goes").await.unwrap())),
+        ("of-the-kept", &ours, owned_by(&relays.get("stays").await.unwrap())),
+        ("stranger", &json!({"kube-vip.io/multicluster": "pt-labelled.paris"}), json!([])),
+    ] {
+        let manager = if name == "stranger" { "kubectl-run" } else { "operator" };
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"name": "main", "image": "a:1"}]},
+            "metadata": {"name": name, "labels": labels, "ownerReferences": owners}});
+        bench.write_as(manager, pod).await;
+    }
+    bench.delete_all().await.unwrap();
+    assert_eq!(
+        (bench.names("Pod").await, bench.pods().await),
+        (vec!["of-the-kept".into(), "stranger".into()], 2)
+    );
 }

@@ -108,6 +108,7 @@ mod payload {
     pub(crate) mod stops;
     pub(crate) mod trial;
     pub(crate) mod upkeep;
+    pub(crate) mod volumes;
     pub(crate) mod warmth;
     pub(crate) mod worker;
     pub(crate) mod write_permit;

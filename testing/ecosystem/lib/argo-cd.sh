@@ -91,3 +91,25 @@ switch_to() {
     resourceName: $from, action: "switchover-to", resourceActionParameters: [{name: "member", value: $to}]}' |
     curl -sS --json @- "127.0.0.1:8080/api/v1/applications/federation-$1/resource/actions/v2"
 }
+
+# install_local_argo CLUSTER: an Argo CD for that cluster alone, in the namespace default, without its controller.
+install_local_argo() {
+  install_crds "$1" "$SOURCES"/github.com/argoproj/argo-cd/v3/manifests/crds/*-crd.yaml
+  k "$1" create configmap argocd-cm
+  k "$1" create secret generic argocd-secret --from-literal "server.secretkey=$SRANDOM$SRANDOM"
+  k "$1" label configmap/argocd-cm secret/argocd-secret app.kubernetes.io/part-of=argocd
+  jq -n '{apiVersion: "argoproj.io/v1alpha1", kind: "AppProject", metadata: {name: "default"},
+    spec: {sourceRepos: ["*"], destinations: [{namespace: "*", server: "*"}]}}' | k "$1" create -f -
+  mkdir "tmp-$1"
+  start_in "$1" redis redis-server --bind 127.0.0.1 --save ''
+  start_local "$1" repo repo-server
+} >/dev/null
+
+start_local_controller() { start_local "$1" argo application-controller --repo-server 127.0.0.1:8081; }
+
+# start_local CLUSTER NAME SERVER [FLAGS…]
+start_local() {
+  local tmp=$HOME/tmp-$1
+  start_in "$1" "$2" env "ARGOCD_BINARY_NAME=argocd-$3" "TMPDIR=$tmp" ARGOCD_GPG_ENABLED=false ARGOCD_FAKE_IN_CLUSTER=true \
+    "ARGOCD_PLUGINSOCKFILEPATH=$tmp" "ARGOCD_ASK_PASS_SOCK=$tmp/ask-pass.sock" argocd --redis=127.0.0.1:6379 "${@:4}"
+}

@@ -1,5 +1,6 @@
 # What the scenarios of examples/operators share: newyork and sheffield with a witness, and the ways in which the lead moves.
 
+source "$ROOT/testing/ecosystem/lib/kept.sh"
 EXAMPLE=$EXAMPLES/operators
 export FLAGSHIP_CONTEXTS=newyork,sheffield
 
@@ -14,16 +15,6 @@ start_fleet() {
     k $cluster apply -f "$EXAMPLE/$cluster.yaml" >/dev/null
   done
 }
-
-# volumes CLUSTER CLAIM…: nobody provisions them in these clusters.
-volumes() {
-  jq -n '$ARGS.positional[] | {apiVersion: "v1", kind: "PersistentVolume", metadata: {name: .}, spec: {
-    claimRef: {namespace: "default", name: .}, capacity: {storage: "1Gi"}, accessModes: ["ReadWriteOnce"],
-    hostPath: {path: "/nowhere"}}}' --args "${@:2}" | k "$1" create -f - >/dev/null
-}
-
-# claims CLUSTER: changes if one is deleted or replaced.
-claims() { k "$1" get pvc -o 'jsonpath={range .items[*]}{.metadata.uid}{.metadata.deletionTimestamp} {end}' | grep .; }
 
 status_of() { k "$1" get multicluster "$1" -o "jsonpath={.status.$2}"; }
 
@@ -43,6 +34,9 @@ begin_switchover() {
   eventually flagship switchover --to "$1" --dry-run
   start switchover flagship switchover --to "$1"
 }
+
+# refuses PATTERN TO: a switchover is refused for a PVC, and check fails.
+refuses() { says "$1.*ignore-preflight=volumes" not flagship switchover --to "$2" --dry-run && says "FAIL[^"$'\n'"]*$1" not flagship check; }
 
 # waits_for_pod FROM TO APP: the old leader says so, and the new one has started nothing.
 waits_for_pod() {

@@ -83,7 +83,7 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     });
     findings.extend(join_all(rights).await.into_iter().flatten());
     let hints = Hints::new(&args.clusters);
-    findings.extend(preflight::check(&reachable, &objects).await);
+    findings.extend(preflight::check(&reachable, &objects, &args.service_account).await);
     findings.extend(failover::check(&objects, &hints));
     findings.into_iter().map(|finding| finding.completed(&hints)).collect()
 }

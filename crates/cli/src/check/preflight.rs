@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flagship_k8s_api::MultiClusterStatus;
 use flagship_payload::{
     ApiError, CALL_TIMEOUT, Check, IGNORE_PREFLIGHT_ANNOTATION, Inventory, Obstacle, Owner, Severity,
+    VolumeAccess,
 };
 use flagship_types::Term;
 use futures::future::join_all;
@@ -13,16 +14,18 @@ use kube::ResourceExt as _;
 
 use super::objects::Located;
 use super::report::{Finding, Topic};
+use super::rights::may_retain_volumes;
 use crate::cluster::Cluster;
 use crate::hints::as_text;
 use crate::manifests;
 
-pub(super) async fn check(clusters: &[&Cluster], objects: &[Located]) -> Vec<Finding> {
+pub(super) async fn check(clusters: &[&Cluster], objects: &[Located], daemon: &str) -> Vec<Finding> {
     let members = objects
         .iter()
         .filter_map(|one| Some((one, *clusters.iter().find(|cluster| cluster.context == one.context)?)));
     let results =
-        join_all(members.map(async |(one, cluster)| (one, Box::pin(obstacles(cluster, one)).await))).await;
+        join_all(members.map(async |(one, cluster)| (one, Box::pin(obstacles(cluster, one, daemon)).await)))
+            .await;
     let has_successor = |callsign: &str| {
         let mut standbys = results.iter().filter(|(one, _)| one.callsign() == callsign && is_successor(one));
         standbys.any(|(_, found)| found.iter().flatten().all(|obstacle| obstacle.severity < Severity::Fatal))
@@ -38,9 +41,10 @@ pub(super) async fn check(clusters: &[&Cluster], objects: &[Located]) -> Vec<Fin
             ));
         }
         for obstacle in result.iter().flatten() {
-            let blocks_all =
-                matches!(obstacle.check, Check::UnreachableNodes | Check::Unmanaged | Check::Rollout)
-                    || !has_successor(one.callsign());
+            let blocks_all = matches!(
+                obstacle.check,
+                Check::UnreachableNodes | Check::Unmanaged | Check::Rollout | Check::Volumes
+            ) || !has_successor(one.callsign());
             let finding = if obstacle.severity == Severity::Fatal && blocks_all {
                 Finding::fail
             } else {
@@ -65,16 +69,21 @@ fn is_unreported_reference(obstacle: &Obstacle, status: &MultiClusterStatus) -> 
     obstacle.is_unresolved_reference() && (obstacle.severity > Severity::Warning || !is_reported())
 }
 
-async fn obstacles(cluster: &Cluster, one: &Located) -> Result<Vec<Obstacle>, ApiError> {
+async fn obstacles(context: &Cluster, one: &Located, daemon: &str) -> Result<Vec<Obstacle>, ApiError> {
     let (spec, mut found) = (&one.object.spec, Vec::new());
     // Only the daemon can reach a remote cluster.
     let Some(status) = one.object.status.as_ref().filter(|_| spec.apply.kube_config.is_none()) else {
         return Ok(found);
     };
-    let cluster = flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
+    let cluster = flagship_payload::Cluster::new(context.client.clone(), CALL_TIMEOUT, Arc::new(()));
     let owner = Owner { namespace: one.namespace.clone(), name: one.name.clone() };
     if !status.inventory.is_empty() {
-        found.extend(cluster.stranded_pods(&owner, &Inventory::from_status(&status.inventory)).await?);
+        let inventory = Inventory::from_status(&status.inventory);
+        found.extend(cluster.stranded_pods(&owner, &inventory).await?);
+        if inventory.iter().any(|(id, _)| id.is_custom_resource()) {
+            let access = VolumeAccess::MayRetain(may_retain_volumes(context, one, daemon).await);
+            found.extend(cluster.volumes_at_risk(&owner, &inventory, access).await?);
+        }
     }
     // Other checks report a payload that is invalid or refused.
     if let Some(plan) = manifests::plan(&cluster, &owner, spec).await {
@@ -96,7 +105,8 @@ async fn obstacles(cluster: &Cluster, one: &Located) -> Result<Vec<Obstacle>, Ap
     let ignored = one.object.annotations().get(IGNORE_PREFLIGHT_ANNOTATION).map_or("", String::as_str);
     // An override lets a move begin, but makes no stop finish.
     let is_overridden = |check: Check| {
-        matches!(check, Check::Admission | Check::Nodes | Check::Quota) && check.is_in(ignored)
+        matches!(check, Check::Admission | Check::Nodes | Check::Quota | Check::Volumes)
+            && check.is_in(ignored)
     };
     for obstacle in found.iter_mut().filter(|obstacle| is_overridden(obstacle.check)) {
         obstacle.severity = Severity::Warning;

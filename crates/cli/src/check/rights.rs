@@ -337,6 +337,13 @@ fn grant(cluster: &Cluster, account: &str, question: &Question, denied: &[&str])
     }
 }
 
+/// Whether the identity that applies this payload may retain PersistentVolumes. No, if that cannot be found out.
+pub(super) async fn may_retain_volumes(cluster: &Cluster, object: &Located, daemon: &str) -> bool {
+    let user = format!("system:serviceaccount:{}", payload_account(object).as_deref().unwrap_or(daemon));
+    let question = Question { resource: "persistentvolumes".into(), ..Question::default() };
+    allowed(cluster, &user, &question, "patch").await.unwrap_or(false)
+}
+
 async fn allowed(
     cluster: &Cluster,
     user: &str,

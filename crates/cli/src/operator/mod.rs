@@ -3,6 +3,7 @@
 
 pub(crate) mod args;
 pub(crate) mod drill;
+mod effects;
 pub(crate) mod explain;
 pub(crate) mod force;
 pub(crate) mod history;

@@ -10,7 +10,7 @@ use super::scene::{Found, POLL, Scene, order};
 use crate::exit::{Exit, Stop};
 use crate::heirs::heirs;
 use crate::hints::as_text;
-use crate::manifests;
+use crate::operator::effects::tell_what_stays;
 use crate::out::print;
 
 pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
@@ -56,15 +56,6 @@ pub(super) fn print_warnings(answer: &OrderAnswer) -> Result<(), Stop> {
         .split(OrderAnswer::WARNING)
         .skip(1)
         .try_for_each(|warning| print(&format!("Warning: {}\n", as_text(warning))))
-}
-
-/// Names what is not deleted when this member gives the lead up.
-pub(super) async fn tell_what_stays(leader: &Found) -> Result<(), Stop> {
-    let payload = manifests::of(&leader.cluster, &leader.namespace, &leader.spec).await;
-    if let Some(names) = payload.ok().as_deref().and_then(manifests::staying) {
-        print(&format!("What stays in {}, with its data: {names}\n", leader.name))?;
-    }
-    Ok(())
 }
 
 /// Why the member that was named cannot lead now, or any: as `explain` and `check` say it.

@@ -20,7 +20,9 @@ use crate::member::pivot::is_moved_away;
 use crate::member::prepare::payload_rights;
 use crate::member::self_stop::Promised;
 use crate::member::session::{MAX_RETRY, RETRY, Session};
-use crate::payload::demote::clear;
+use crate::payload::demote::{CLEAR_TIMEOUT, clear};
+use crate::payload::discovery::{noted_kinds, reach};
+use crate::payload::write_permit::DeletePermits;
 
 /// The reason of the condition that says why a payload cannot stay behind.
 pub(crate) const CANNOT_ORPHAN: &str = "CannotOrphan";
@@ -211,6 +213,16 @@ impl Session {
                 clear(&cluster, &self.identity.owner(), self.replica_lease.clone(), &tracker, pods).await;
             self.endings = tracker.borrow().endings.clone();
             cleared?;
+        }
+        let is_final =
+            !is_moved_away(&object) && object.spec.apply.deletion_policy != Some(DeletionPolicy::Orphan);
+        let had_service =
+            noted_kinds(&*object).iter().any(|kind| kind.group.is_empty() && kind.kind == "Service");
+        if is_final && had_service {
+            let permits = DeletePermits::removal(self.replica_lease.clone());
+            let (cluster, owner) = (self.payload_cluster(), self.identity.owner());
+            let deleted = cluster.delete_kept_services(&owner, reach(&self.context), &permits, CLEAR_TIMEOUT);
+            Box::pin(deleted).await.map_err(|error| error.to_string())?;
         }
         finalizer::remove(&self.api, &self.caller, &object).await.map_err(|error| error.to_string())
     }

@@ -22,6 +22,8 @@ use crate::payload::upkeep::Upkeep;
 
 /// How long one try waits for what left the payload to be gone. What stays in it is looked after in between.
 const PRUNE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often pruning is retried for configuration that running pods still need.
+const PRUNE_AGAIN: Duration = Duration::from_secs(15);
 /// How often a payload that is left alone is looked at.
 const SUSPENDED_LOOK: Duration = Duration::from_secs(5);
 
@@ -71,7 +73,11 @@ impl Steps {
         };
         self.report(|progress| progress.activity = Activity::Idle);
         match applied {
-            Ok((plan, None)) => self.keep(&plan, run, upkeep, None).await,
+            Ok((plan, None)) => {
+                let is_deferred = run.target.settings.apply.prune
+                    && !self.tracker.borrow().inventory.not_in(&plan).is_empty();
+                self.keep(&plan, run, upkeep, is_deferred.then(|| Instant::now() + PRUNE_AGAIN)).await;
+            }
             Ok((plan, Some(rest))) => {
                 let again = Instant::now() + self.told_rest(&rest, run.target);
                 self.keep(&plan, run, upkeep, Some(again)).await;

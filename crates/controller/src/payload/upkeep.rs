@@ -15,6 +15,7 @@ use crate::payload::drift::{Drift, Sight};
 use crate::payload::promote::Run;
 use crate::payload::source_watch::SourceWatch;
 use crate::payload::step::Steps;
+use crate::payload::volumes::VolumeCare;
 
 /// How often a payload is compared as a whole while something of it, or of what it is read from, cannot be watched.
 const RESYNC: Duration = Duration::from_secs(60);
@@ -33,8 +34,7 @@ pub(crate) struct Upkeep {
     changed: BTreeMap<ObjectId, Instant>,
     /// The last write back did not succeed.
     failed: bool,
-    /// The custom resources whose claims people were warned about.
-    warned: BTreeSet<ObjectId>,
+    volumes: VolumeCare,
 }
 
 impl Upkeep {
@@ -46,7 +46,7 @@ impl Upkeep {
             contests: Contests::default(),
             changed: BTreeMap::new(),
             failed: false,
-            warned: BTreeSet::new(),
+            volumes: VolumeCare::default(),
         }
     }
 
@@ -128,11 +128,7 @@ impl Steps {
                     look_at = match self.look(run, news.as_ref()).await {
                         Ok(lost) => {
                             lost.into_iter().for_each(|id| upkeep.changed(id));
-                            tokio::select! {
-                                biased;
-                                () = run.overtaken.cancelled() => return,
-                                () = self.warn_of_data_at_risk(upkeep, news.as_ref()) => {}
-                            }
+                            upkeep.volumes.changed(news.as_ref());
                             news = Some(BTreeSet::new());
                             None
                         }
@@ -145,6 +141,10 @@ impl Steps {
                     if self.put_right(plan, due, upkeep, run).await {
                         look_at = look_at.or_else(|| Some(Instant::now() + GATHER));
                     }
+                }
+                () = sleep_until(upkeep.volumes.due()) => {
+                    let care = Box::pin(self.care_for_volumes(&mut upkeep.volumes, run));
+                    run.overtaken.run_until_cancelled(care).await;
                 }
                 () = sleep_until(calm_at) => {
                     upkeep.contests.forget_calm(Instant::now());
@@ -205,24 +205,6 @@ impl Steps {
             !is_ready || id.kind == "Pod" || known.inventory.get(id) != now.get(id)
         };
         due.iter().any(says_more)
-    }
-
-    /// Which claims an operator makes, and whether they go with its resource, shows only once the payload runs.
-    async fn warn_of_data_at_risk(&self, upkeep: &mut Upkeep, changed: Option<&BTreeSet<ObjectId>>) {
-        let mut ids = self.tracker.borrow().inventory.ids();
-        ids.retain(|id| changed.is_none_or(|changed| changed.contains(id)));
-        for (claim, resource) in self.cluster.claims_at_risk(ids).await {
-            let advice = match resource.kind.as_str() {
-                "Namespace" => "mark the Namespace so that Flux keeps it",
-                _ => "put the claim into the payload itself, or tell the controller to keep it",
-            };
-            let note = format!(
-                "PersistentVolumeClaim {claim} belongs to {resource}, and is deleted with it when the lead moves: {advice}"
-            );
-            if upkeep.warned.insert(resource) {
-                self.happenings.tell(Happening::warning("PayloadWarning", note).event_only());
-            }
-        }
     }
 
     /// Reads how the payload is, as far as it can have changed. Returns what of it is not there.

@@ -1,13 +1,12 @@
 //! What an apply and the pruning after it would change, as people want to see it before it happens.
 
 use flagship_k8s_api::{APPLIED_ANNOTATION, TERM_ANNOTATION};
-use flagship_types::{Denied, Purpose, Term, WritePermit};
+use flagship_types::{Purpose, Term};
 use kube::api::DynamicObject;
 use serde_json::{Map, Value};
 
 use crate::apply::check::{Action, Checked, Verdict, refusal};
 use crate::client::cluster::{Cluster, concurrently};
-use crate::client::permits::Permits;
 use crate::delete::deletion::{Deletion, Look};
 use crate::inventory::entries::Inventory;
 use crate::inventory::progress::{Progress, Tracker};
@@ -101,9 +100,7 @@ impl Cluster {
 
     /// What would become of an object that left the payload: judged as pruning does.
     async fn leaving(&self, plan: &Plan, id: &ObjectId, tracker: &Tracker) -> Result<Fate, ObjectError> {
-        let (begin, purpose) = (tokio::time::Instant::now(), Purpose::Prune);
-        let looking =
-            Deletion { cluster: self, permits: &NoLeave, purpose, tracker, begin, timeout: None, pods: None };
+        let looking = Deletion::read_only(self, Purpose::Prune, tracker);
         match looking.look(id, plan.owner()).await? {
             Look::Gone | Look::Foreign => return Ok(Fate::None),
             Look::Stays(_) => return Ok(Fate::Stays),
@@ -134,20 +131,6 @@ impl Fate {
             mask(before.as_mut(), after.as_mut());
         }
         Self::Changes(Change { id: id.clone(), before, after })
-    }
-}
-
-/// Nobody may write here, and nobody asks.
-struct NoLeave;
-
-#[async_trait::async_trait]
-impl Permits for NoLeave {
-    async fn permit(&self, _: Purpose) -> Result<WritePermit, Denied> {
-        Err(Denied::Refused("a diff writes nothing".into()))
-    }
-
-    fn now(&self) -> flagship_types::Instant {
-        flagship_types::Instant::ZERO
     }
 }
 

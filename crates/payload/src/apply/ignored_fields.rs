@@ -3,10 +3,12 @@
 
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::{DynamicObject, ListParams};
 use serde_json::Value;
 
 use crate::client::cluster::Cluster;
+use crate::client::ownership::RESTARTED_AT;
 use crate::model::observer::Verb;
 use crate::model::quantity::quantity;
 use crate::plan::Plan;
@@ -28,6 +30,12 @@ pub(crate) fn ignore_fields(
         let place = "/spec/resources/requests/storage";
         fields.push((place, live.data.pointer(place).filter(|live| is_larger(live, body.pointer(place)))));
     }
+    // An exported manifest has the time of an earlier restart.
+    let restarted = format!("/spec/template/metadata/annotations/{}", RESTARTED_AT.replace('/', "~1"));
+    let time = |value: Option<&Value>| value?.as_str()?.parse::<Timestamp>().ok();
+    let newer =
+        live.data.pointer(&restarted).filter(|live| time(Some(live)) > time(body.pointer(&restarted)));
+    fields.push((&restarted, newer));
     let mut ignored = object.restore_assigned(live, body);
     for (place, live) in fields {
         if let (Some(live), Some(field)) = (live, body.pointer_mut(place))

@@ -4,4 +4,5 @@ pub(crate) mod check;
 pub(crate) mod conflicts;
 pub(crate) mod diff;
 pub(crate) mod ignored_fields;
+pub(crate) mod prune;
 pub(crate) mod write;

@@ -10,9 +10,10 @@ use serde_json::Value;
 use crate::apply::check::{Action, Checked, Verdict, refusal};
 use crate::client::cluster::{Cluster, concurrently};
 use crate::client::permits::Permits;
+use crate::delete::deletion::Deletion;
 use crate::inventory::entries::Entry;
 use crate::inventory::progress::Tracker;
-use crate::model::error::{ApplyError, DeleteError, Failure, Failures, ObjectError};
+use crate::model::error::{ApplyError, DeleteError, Failure, Failures, ObjectError, Stuck};
 use crate::model::observer::Outcome;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
@@ -93,10 +94,27 @@ impl Cluster {
         let mut failures = checked.refused().map(|refused| refused.0).unwrap_or_default();
         for stage in Stage::ALL {
             let work = plan.objects().iter().zip(&checked.verdicts);
-            let work: Vec<_> =
+            let mut work: Vec<_> =
                 work.filter(|(object, verdict)| object.stage == stage && !verdict.refused).collect();
             if work.is_empty() {
                 continue;
+            }
+            let is_new_resource = |object: &PlannedObject, verdict: &Verdict| {
+                object.id.is_custom_resource() && matches!(verdict.action, Action::Create | Action::Later)
+            };
+            if work.iter().any(|(object, verdict)| is_new_resource(object, verdict)) {
+                match self.prepare_volumes(job).await {
+                    Ok(()) => {}
+                    Err(DeleteError::Denied(denied)) => return Err(denied.into()),
+                    // An operator would provision an empty volume in place of the retained one.
+                    Err(error) => {
+                        let error = ObjectError::NotYet { why: error.to_string() };
+                        let held = work.extract_if(.., |(object, verdict)| is_new_resource(object, verdict));
+                        failures.extend(
+                            held.map(|(object, _)| Failure { id: object.id.clone(), error: error.clone() }),
+                        );
+                    }
+                }
             }
             let writes: Vec<_> = work
                 .into_iter()
@@ -109,18 +127,6 @@ impl Cluster {
         }
         tracker.send_if_modified(|progress| progress.waiting_for.take().is_some());
         if failures.is_empty() { Ok(applied) } else { Err(Failures(failures).into()) }
-    }
-
-    /// Deletes what is in the tracker's inventory and not in the plan, and waits until it is gone. Data stays.
-    pub async fn prune(
-        &self,
-        plan: &Plan,
-        permits: &dyn Permits,
-        timeout: Duration,
-        tracker: &Tracker,
-    ) -> Result<usize, DeleteError> {
-        let stale = tracker.borrow().inventory.not_in(plan);
-        self.delete(&stale, plan.owner(), permits, Purpose::Prune, timeout, tracker).await
     }
 
     /// Writes down what became of a stage. Returns what was refused; without leave nothing more is written.
@@ -188,9 +194,17 @@ impl Cluster {
         object: &PlannedObject,
         verdict: &Verdict,
     ) -> Result<Written, ObjectError> {
+        let was_in_the_way = verdict.action == Action::AwaitDeletion;
         let mut verdict = self.settle(job, object, verdict).await?;
         if verdict.action == Action::Create && job.is_ending(object) {
             verdict.action = Action::Recreate;
+        }
+        // The resource that was in the way may have deleted its PVCs only now.
+        if was_in_the_way && object.id.is_custom_resource() {
+            match self.prepare_volumes(job).await {
+                Err(DeleteError::Denied(denied)) => return Ok(Written::Denied(denied)),
+                prepared => prepared.map_err(|error| ObjectError::NotYet { why: error.to_string() })?,
+            }
         }
         let (uid, outcome, force) = match verdict.action {
             Action::Keep { uid, generation } => {
@@ -230,6 +244,20 @@ impl Cluster {
         Ok(Written::Done(entry(object, uid, generation), Some(outcome)))
     }
 
+    /// Finishes what the last stop began for the volumes of custom resources, before their operators look for them.
+    async fn prepare_volumes(&self, job: Job<'_>) -> Result<(), DeleteError> {
+        let namespaces = job.plan.objects().iter().map(|object| object.id.namespace.clone()).collect();
+        let work = Deletion::new(self, job.permits, Purpose::Apply, job.tracker);
+        let Some(pvc) = Box::pin(work.release_in(&namespaces, job.plan.owner())).await?.terminating else {
+            return Ok(());
+        };
+        let stuck = vec![Stuck {
+            what: format!("{pvc}, whose volume is retained for its successor"),
+            finalizers: Vec::new(),
+        }];
+        Err(DeleteError::Stuck { stuck, waited: Duration::ZERO })
+    }
+
     /// Deletes an object that cannot be edited, and waits until it and its pods are gone.
     async fn make_way(&self, job: Job<'_>, object: &PlannedObject) -> Result<(), DeleteError> {
         let Job { plan, permits, options, tracker, .. } = job;
@@ -242,6 +270,9 @@ impl Cluster {
         let timeout = options.timeout.min(SETTLE);
         let gone = self.delete(&ids, plan.owner(), permits, Purpose::Prune, timeout, tracker).await;
         gone?;
+        if object.id.is_custom_resource() {
+            self.prepare_volumes(job).await?;
+        }
         tracker.send_modify(|progress| {
             let new = Entry { state: ObjectState::Pending, ..entry(object, String::new(), 0) };
             progress.inventory.insert(object.id.clone(), new);

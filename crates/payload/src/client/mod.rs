@@ -3,8 +3,9 @@
 pub(crate) mod cluster;
 pub(crate) mod destination;
 pub(crate) mod ownership;
+pub(crate) mod paging;
 pub(crate) mod permits;
-pub(crate) mod pvcs;
+pub(crate) mod retention;
 pub(crate) mod retry;
 pub(crate) mod scope;
 pub(crate) mod sources;

@@ -13,6 +13,7 @@ use crate::integrations;
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::plan::object::PlannedObject;
+use crate::plan::retention::KEY_FIELDS;
 
 /// Whether this MultiCluster made it: its label and our field manager. Either alone proves nothing, as controllers
 /// copy labels (of a Service to its EndpointSlices) and other MultiClusters use the same field manager.
@@ -154,7 +155,15 @@ pub fn is_tool(entry: &ManagedFieldsEntry) -> bool {
 /// The managers of an object after what tools had applied to it is counted as applied by us, so that what leaves our
 /// payload goes, too. Controllers keep what is theirs. `None`: there is nothing to take over.
 pub(crate) fn taken_over(metadata: &ObjectMeta) -> Option<Vec<ManagedFieldsEntry>> {
-    let (taken, mut left): (Vec<_>, Vec<_>) = managers(metadata).cloned().partition(is_tool);
+    let (mut taken, mut left) = (Vec::new(), Vec::new());
+    for mut entry in managers(metadata).cloned() {
+        if !is_tool(&entry) {
+            left.push(entry);
+            continue;
+        }
+        left.extend(split_off_runtime_fields(&mut entry));
+        taken.extend(entry.fields_v1.as_ref().is_none_or(|fields| has_fields(&fields.0)).then_some(entry));
+    }
     let mut ours = taken.first()?.clone();
     let mut fields = json!({});
     let own = left.iter().position(is_own).map(|at| left.remove(at));
@@ -168,6 +177,49 @@ pub(crate) fn taken_over(metadata: &ObjectMeta) -> Option<Vec<ManagedFieldsEntry
     ours.fields_v1 = Some(FieldsV1(fields));
     left.push(ours);
     Some(left)
+}
+
+/// Set by `kubectl rollout restart` and its likes. Removing it would restart the pods again.
+pub(crate) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// Field managers of commands that change a live object. The keys that they write are in no manifest.
+const IMPERATIVE: [&str; 4] = ["kubectl-patch", "kubectl-edit", "kubectl-replace", "kubectl-create"];
+
+/// Takes the fields that no payload should own out of a tool's entry, and returns an entry with only those.
+fn split_off_runtime_fields(entry: &mut ManagedFieldsEntry) -> Option<ManagedFieldsEntry> {
+    let is_imperative = entry.manager.as_deref().is_some_and(|name| IMPERATIVE.contains(&name));
+    let FieldsV1(fields) = entry.fields_v1.as_mut()?;
+    let mut kept = json!({});
+    let restarted = format!("f:{RESTARTED_AT}");
+    let annotations =
+        fields.pointer_mut("/f:spec/f:template/f:metadata/f:annotations").and_then(Value::as_object_mut);
+    if let Some(annotations) = annotations
+        && annotations.remove(&restarted).is_some()
+    {
+        kept["f:spec"] = json!({"f:template": {"f:metadata": {"f:annotations": {restarted: {}}}}});
+        annotations.remove(".");
+        drop_empty(fields, &["f:spec", "f:template", "f:metadata", "f:annotations"]);
+    }
+    for field in KEY_FIELDS.into_iter().filter(|_| is_imperative) {
+        if let Some(keys) = fields.as_object_mut().and_then(|fields| fields.remove(field)) {
+            kept[field] = keys;
+        }
+    }
+    has_fields(&kept).then(|| ManagedFieldsEntry { fields_v1: Some(FieldsV1(kept)), ..entry.clone() })
+}
+
+/// Removes the maps along this path that have become empty: an empty one would mean the whole field.
+fn drop_empty(fields: &mut Value, path: &[&str]) {
+    let (Some(map), [first, rest @ ..]) = (fields.as_object_mut(), path) else { return };
+    if let Some(below) = map.get_mut(*first) {
+        drop_empty(below, rest);
+        if !has_fields(below) {
+            map.remove(*first);
+        }
+    }
+}
+
+fn has_fields(fields: &Value) -> bool {
+    fields.as_object().is_some_and(|fields| !fields.is_empty())
 }
 
 /// Adds one set of fields to another. Both are trees whose leaves are empty maps.

@@ -1,9 +1,11 @@
 //! The state of one deletion, and the requests that it makes for single objects.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use flagship_k8s_api::ObjectState;
-use flagship_types::{Denied, Purpose};
+use flagship_types::{Denied, Purpose, WritePermit};
 use futures::future::try_join_all;
 use kube::api::{DeleteParams, Preconditions};
 use kube::core::ObjectMeta;
@@ -40,6 +42,51 @@ pub(crate) struct Deletion<'a> {
     pub(crate) timeout: Option<Duration>,
     /// Workloads have to go at once, their pods within this time; `None`: in their own time.
     pub(crate) pods: Option<PodGrace>,
+    /// Whether Services are kept for their address.
+    pub(crate) keeps_addresses: bool,
+    /// The namespaces in which it has protected volumes.
+    pub(crate) protected: Mutex<BTreeSet<String>>,
+}
+
+impl<'a> Deletion<'a> {
+    /// Without a timeout, and with the pods' own grace periods.
+    pub(crate) fn new(
+        cluster: &'a Cluster,
+        permits: &'a dyn Permits,
+        purpose: Purpose,
+        tracker: &'a Tracker,
+    ) -> Self {
+        let (begin, protected) = (Instant::now(), Mutex::default());
+        Self {
+            cluster,
+            permits,
+            purpose,
+            tracker,
+            begin,
+            timeout: None,
+            pods: None,
+            keeps_addresses: purpose == Purpose::Delete,
+            protected,
+        }
+    }
+
+    /// Denies every write, so a dry run can share the code of a real deletion.
+    pub(crate) fn read_only(cluster: &'a Cluster, purpose: Purpose, tracker: &'a Tracker) -> Self {
+        Self::new(cluster, &ReadOnly, purpose, tracker)
+    }
+}
+
+struct ReadOnly;
+
+#[async_trait::async_trait]
+impl Permits for ReadOnly {
+    async fn permit(&self, _: Purpose) -> Result<WritePermit, Denied> {
+        Err(Denied::Refused("a dry run writes nothing".into()))
+    }
+
+    fn now(&self) -> flagship_types::Instant {
+        flagship_types::Instant::ZERO
+    }
 }
 
 /// How an object of the inventory is in the cluster.
@@ -125,6 +172,9 @@ impl Deletion<'_> {
         }
         if let Some(why) = retention(&id.group_kind(), &metadata) {
             return Ok(Look::Stays(why));
+        }
+        if self.keeps_addresses && self.cluster.keeps_address(id, &metadata).await? {
+            return Ok(Look::Stays(Stay::Data));
         }
         if (is_namespace(id) || is_definition(id)) && self.holds_what_stays(id).await {
             return Ok(Look::Stays(Stay::Data));
@@ -254,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_custom_resource_is_deleted_in_the_foreground() {
+    fn only_custom_resources_are_deleted_in_the_foreground() {
         let policy = |group: &str, kind: &str| {
             let kind = GroupKind { group: group.into(), kind: kind.into() };
             let params = serde_json::to_value(Propagation::of(&kind).params("u-1", None)).unwrap();
@@ -263,6 +313,7 @@ mod tests {
         };
         assert_eq!(policy("postgresql.cnpg.io", "Cluster"), "Foreground");
         assert_eq!(policy("jobset.x-k8s.io", "JobSet"), "Foreground");
+        assert_eq!(policy("gateway.networking.k8s.io", "Gateway"), "Foreground");
         assert_eq!(policy("", "ConfigMap"), "Background");
         assert_eq!(policy("apps", "Deployment"), "Background");
         assert_eq!(policy("networking.k8s.io", "Ingress"), "Background");

@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flagship_k8s_api::MULTICLUSTER_LABEL;
-use flagship_types::{Denied, Instant, Purpose, WritePermit};
+use flagship_types::Purpose;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Preconditions};
 use kube::core::{ApiResource, ObjectMeta};
 
 use crate::client::cluster::{Cluster, concurrently};
-use crate::client::permits::Permits;
 use crate::delete::deletion::{Deletion, Look};
 use crate::delete::operated::Operated;
-use crate::delete::tracked::Made;
+use crate::delete::tracked::Tracked;
 use crate::delete::workloads::Chain;
 use crate::inventory::entries::Inventory;
 use crate::inventory::progress::{Progress, Tracker};
@@ -33,20 +32,6 @@ struct Target {
     resource: ApiResource,
     id: ObjectId,
     uid: String,
-}
-
-/// Denies every write, so a trial can share the code of a real stop.
-struct ReadOnly;
-
-#[async_trait::async_trait]
-impl Permits for ReadOnly {
-    async fn permit(&self, _: Purpose) -> Result<WritePermit, Denied> {
-        Err(Denied::Refused("a dry run writes nothing".into()))
-    }
-
-    fn now(&self) -> Instant {
-        Instant::ZERO
-    }
 }
 
 impl Cluster {
@@ -121,17 +106,8 @@ impl Cluster {
         inventory: &Inventory,
     ) -> Result<Vec<(ObjectId, ObjectMeta)>, ApiError> {
         let tracker = &Tracker::new(Progress { inventory: inventory.clone(), ..Progress::default() });
-        let (begin, purpose) = (tokio::time::Instant::now(), Purpose::Delete);
-        let deletion = Deletion {
-            cluster: self,
-            permits: &ReadOnly,
-            purpose,
-            tracker,
-            begin,
-            timeout: None,
-            pods: None,
-        };
-        Made::new(&deletion, owner).search().await?;
+        let deletion = Deletion::read_only(self, Purpose::Delete, tracker);
+        Tracked::new(&deletion, owner).search().await?;
         let (workloads, resources) = deletion.running();
         let resources = Vec::from_iter(&resources);
         let operated = Operated::new(&resources, &tracker.borrow().inventory, owner);

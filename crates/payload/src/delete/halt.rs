@@ -6,13 +6,12 @@ use std::time::Duration;
 use flagship_types::Purpose;
 use futures::future::join;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use crate::client::cluster::{Cluster, concurrently};
 use crate::client::permits::Permits;
 use crate::delete::deletion::{Deletion, Look};
 use crate::delete::operated::Operated;
-use crate::delete::tracked::Made;
+use crate::delete::tracked::Tracked;
 use crate::delete::workloads::Chain;
 use crate::inventory::grace::{Endings, Pod, PodGrace};
 use crate::inventory::progress::Tracker;
@@ -41,27 +40,27 @@ impl Cluster {
         tracker: &Tracker,
     ) -> Result<usize, DeleteError> {
         let cluster = &self.hurried(ASK_AGAIN);
-        let (begin, purpose) = (Instant::now(), Purpose::Delete);
         let deletion =
-            Deletion { cluster, permits, purpose, tracker, begin, timeout: None, pods: Some(pods) };
-        let made = Made::new(&deletion, owner);
+            Deletion { pods: Some(pods), ..Deletion::new(cluster, permits, Purpose::Delete, tracker) };
+        let tracked = Tracked::new(&deletion, owner);
         // What custom resources make run, only their controllers know. They are told once it is noted what they have made, and
         // no workload waits for that.
         let ended = Notify::new();
         let end = async {
-            let gone = deletion.end_workloads(&made, owner).await;
+            let gone = deletion.end_workloads(&tracked, owner).await;
             ended.notify_one();
             gone
         };
         let tell = async {
-            while !deletion.tell_resources(&made, owner).await {
+            while !deletion.tell_resources(&tracked, owner).await {
                 if tokio::time::timeout(ASK_AGAIN, ended.notified()).await.is_ok() {
                     break;
                 }
             }
         };
-        let (gone, ()) = made.during(Box::pin(join(end, tell))).await;
+        let (gone, ()) = tracked.during(Box::pin(join(end, tell))).await;
         let gone = gone?;
+        deletion.release_after_stop(owner).await;
         tracker.send_modify(|progress| {
             progress.unconfirmed.clear();
             progress.restarted.clear();
@@ -82,7 +81,7 @@ impl Deletion<'_> {
     }
 
     /// Ends all workloads and the pods of custom resources, and starts over whenever more is found.
-    async fn end_workloads(&self, made: &Made<'_>, owner: &Owner) -> Result<usize, DeleteError> {
+    async fn end_workloads(&self, tracked: &Tracked<'_>, owner: &Owner) -> Result<usize, DeleteError> {
         let mut gone = 0;
         loop {
             let (workloads, resources) = self.running();
@@ -91,26 +90,31 @@ impl Deletion<'_> {
             let workloads = Vec::from_iter(&workloads);
             tokio::select! {
                 biased;
-                () = made.news() => continue,
+                () = tracked.news() => continue,
                 went = Chain::delete(self, &workloads, operated, owner) => gone += went?,
             }
-            made.search().await?;
+            tracked.search().await?;
             if self.running().0.is_empty() {
                 return Ok(gone);
             }
         }
     }
 
-    /// Asks for the deletion of the custom resources. Returns whether the makers could be among them.
-    async fn tell_resources(&self, made: &Made<'_>, owner: &Owner) -> bool {
-        let prepared = made.prepare().await;
+    /// Deletes the custom resources whose workloads are recorded and whose volumes are safe. Returns whether that was all.
+    async fn tell_resources(&self, tracked: &Tracked<'_>, owner: &Owner) -> bool {
         let (_, mut resources) = self.running();
-        if let Err(error) = &prepared {
-            tracing::warn!(%error, "objects of Flux, kro and Crossplane are not deleted yet");
-            resources = made.without_makers(resources).await;
+        let ids = Vec::from_iter(&resources);
+        let (searched, protected) = join(tracked.search(), self.protect_volumes(&ids, owner)).await;
+        if let Err(unprotected) = &protected {
+            tracing::warn!(error = %unprotected.error, "not deleting custom resources until their volumes are protected");
+            resources.retain(|id| !unprotected.holds_back(id));
+        }
+        if let Err(error) = &searched {
+            tracing::warn!(%error, "not deleting tracked resources until their workloads are known");
+            resources = tracked.untracked(resources).await;
         }
         self.ask_once(&Vec::from_iter(&resources), owner).await;
-        prepared.is_ok()
+        searched.is_ok() && protected.is_ok()
     }
 
     /// Asks for the deletion of leaves and does not wait; what is in the way shows when they are deleted in order.

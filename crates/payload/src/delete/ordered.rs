@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flagship_types::Purpose;
-use tokio::time::Instant;
 
 use crate::client::cluster::Cluster;
 use crate::client::permits::Permits;
 use crate::delete::deletion::{Deletion, is_definition, is_namespace};
 use crate::delete::operated::Operated;
-use crate::delete::tracked::Made;
+use crate::delete::tracked::Tracked;
 use crate::delete::workloads::Chain;
 use crate::inventory::progress::{Progress, Tracker};
 use crate::model::error::{ApiError, DeleteError};
@@ -45,8 +44,7 @@ impl Cluster {
         if ids.is_empty() {
             return Ok(0);
         }
-        let (begin, timeout) = (Instant::now(), Some(timeout));
-        let deletion = Deletion { cluster: self, permits, purpose, tracker, begin, timeout, pods: None };
+        let deletion = Deletion { timeout: Some(timeout), ..Deletion::new(self, permits, purpose, tracker) };
         let known = tracker.borrow().clone();
         let instances = self.kinds_defined_by(&known).await?;
         let stage_of = |id: &ObjectId| match id.group_kind() {
@@ -56,18 +54,26 @@ impl Cluster {
         };
         let (mut gone, mut failed) = (0, None);
         let mut ids = ids.to_vec();
+        let unprotected = deletion.protect_volumes(&Vec::from_iter(&ids), owner).await.err();
+        if let Some(unprotected) =
+            unprotected.filter(|one| one.is_transient() || ids.iter().any(|id| one.holds_back(id)))
+        {
+            return Err(unprotected.error);
+        }
+        let mut operated = Operated::default();
         // What becomes of the objects of a resource that only leaves the payload is for its controller to say.
         if purpose == Purpose::Delete {
-            gone += deletion.instances(|id| stage_of(id) == Stage::Instance, owner).await?;
+            operated = Operated::new(&Vec::from_iter(&deletion.running().1), &known.inventory, owner);
+            gone += deletion.instances(|id| stage_of(id) == Stage::Instance, &mut operated, owner).await?;
             ids = tracker.borrow().inventory.ids();
         }
         for stage in Stage::ALL.into_iter().rev() {
             let ids: Vec<&ObjectId> = ids.iter().filter(|id| stage_of(id) == stage).collect();
-            if ids.is_empty() {
+            if ids.is_empty() && (stage != Stage::Workload || operated.is_empty()) {
                 continue;
             }
             let went = match stage {
-                Stage::Workload => Chain::delete(&deletion, &ids, Operated::default(), owner).await,
+                Stage::Workload => Chain::delete(&deletion, &ids, std::mem::take(&mut operated), owner).await,
                 // What is in a namespace goes first.
                 Stage::Foundation => {
                     let (within, around): (Vec<_>, Vec<_>) =
@@ -90,6 +96,7 @@ impl Cluster {
         }
         if failed.is_none() {
             deletion.delete_recreated_roles(&ids).await?;
+            deletion.release_after_stop(owner).await;
         }
         tracker.send_if_modified(|progress| progress.waiting_for.take().is_some());
         failed.map_or(Ok(gone), |error| Err(error.into()))
@@ -119,14 +126,23 @@ impl Deletion<'_> {
     async fn instances(
         &self,
         is_one: impl Fn(&ObjectId) -> bool,
+        operated: &mut Operated,
         owner: &Owner,
     ) -> Result<usize, DeleteError> {
-        let made = Made::new(self, owner);
-        made.prepare().await?;
+        if !self.tracker.borrow().inventory.iter().any(|(id, _)| is_one(id)) {
+            return Ok(0);
+        }
+        let tracked = Tracked::new(self, owner);
+        tracked.search().await?;
+        // What stands between a resource and its pods may go before the pods do.
+        operated.look(self, owner).await;
+        operated.trouble().map_or(Ok(()), Err)?;
         let ids = self.tracker.borrow().inventory.ids();
         let ids: Vec<&ObjectId> = ids.iter().filter(|id| is_one(id)).collect();
-        let gone = made.during(Box::pin(self.delete_resources_with(Some(&made), &ids, owner))).await?;
-        made.search().await?;
+        let gone = tracked.during(Box::pin(self.delete_resources_with(Some(&tracked), &ids, owner))).await;
+        operated.record_orphans(self, owner).await;
+        let gone = gone?;
+        tracked.search().await?;
         Ok(gone)
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::client::cluster::concurrently;
 use crate::delete::deletion::{Deletion, FIRST_PAUSE, Live, Look, Propagation};
 use crate::delete::operated::Operated;
-use crate::delete::tracked::Made;
+use crate::delete::tracked::Tracked;
 use crate::delete::unblock;
 use crate::delete::workloads::Chain;
 use crate::dependents::running::Parent;
@@ -93,7 +93,7 @@ impl Deletion<'_> {
     /// The same where some may have been made for others.
     pub(crate) async fn delete_resources_with(
         &self,
-        made: Option<&Made<'_>>,
+        tracked: Option<&Tracked<'_>>,
         ids: &[&ObjectId],
         owner: &Owner,
     ) -> Result<usize, DeleteError> {
@@ -146,8 +146,8 @@ impl Deletion<'_> {
             }
             // What left a payload that runs here has to go: nobody else waits for it.
             if looks_below && self.purpose == Purpose::Delete && (stands >= PATIENCE || is_due) {
-                if let Some(made) = made.filter(|_| stands >= PATIENCE) {
-                    gone += self.end_unfinished(made, &left, owner).await?;
+                if let Some(tracked) = tracked.filter(|_| stands >= PATIENCE) {
+                    gone += self.end_unfinished(tracked, &left, owner).await?;
                 }
                 blockers = self.blockers(&left).await;
                 if blockers.is_empty() && is_due {
@@ -172,7 +172,7 @@ impl Deletion<'_> {
     /// resources, and lets these stay.
     async fn end_unfinished(
         &self,
-        made: &Made<'_>,
+        tracked: &Tracked<'_>,
         left: &[Left<'_>],
         owner: &Owner,
     ) -> Result<usize, DeleteError> {
@@ -181,11 +181,11 @@ impl Deletion<'_> {
         if unfinished.is_empty() || left.iter().any(Left::is_left_behind) {
             return Ok(0);
         }
-        let workloads = made.workloads_of(&unfinished).await;
+        let workloads = tracked.workloads_of(&unfinished).await;
         let gone = Chain::delete(self, &Vec::from_iter(&workloads), Operated::default(), owner).await?;
         // An operator that is only slow may have made them anew.
-        made.search().await?;
-        if made.workloads_of(&unfinished).await.is_empty() {
+        tracked.search().await?;
+        if tracked.workloads_of(&unfinished).await.is_empty() {
             self.tracker.send_modify(|progress| {
                 progress.stayed.extend(unfinished.into_iter().map(|id| (id.clone(), Stay::Held)));
             });

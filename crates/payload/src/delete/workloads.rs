@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use kube::core::{ApiResource, ObjectMeta};
+use kube::core::ObjectMeta;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -19,10 +19,12 @@ use crate::client::cluster::{CONCURRENCY, concurrently};
 use crate::delete::deletion::{Deletion, FIRST_PAUSE, Look};
 use crate::delete::operated::{Operand, Operated};
 use crate::delete::unblock;
+use crate::delete::volumes::protect::{Unprotected, may_have_volumes};
+use crate::dependents::walk::{Walk, owned_kind};
 use crate::inventory::entries::Entry;
 use crate::inventory::grace::Pod;
 use crate::model::error::{ApiError, DeleteError, Stuck};
-use crate::model::object::{GroupKind, ObjectId, pod_id};
+use crate::model::object::{ObjectId, pod_id};
 use crate::model::owner::Owner;
 
 /// After the last pod is gone, one more look this much later: a controller that had not yet seen its owner's deletion
@@ -60,6 +62,7 @@ pub(crate) struct Chain<'a> {
     links: BTreeMap<String, Link>,
     /// Why some workloads were not deleted.
     held_back: Option<DeleteError>,
+    walk: Walk,
     operated: Operated,
     /// The deletions that are being asked for, and of what.
     asking: FuturesUnordered<Asking<'a>>,
@@ -71,28 +74,6 @@ pub(crate) struct Chain<'a> {
 /// Says of which object, by uid, whether it is gone already, and how long that took.
 type Asking<'a> = BoxFuture<'a, (String, Result<bool, DeleteError>, Duration)>;
 
-/// What objects of a kind own that runs.
-fn owned_kind(kind: &GroupKind) -> Option<ApiResource> {
-    let resource = |group: &str, kind: &str, plural: &str| {
-        let api_version = if group.is_empty() { "v1".to_owned() } else { format!("{group}/v1") };
-        ApiResource {
-            group: group.into(),
-            version: "v1".into(),
-            api_version,
-            kind: kind.into(),
-            plural: plural.into(),
-        }
-    };
-    match (kind.group.as_str(), kind.kind.as_str()) {
-        ("apps", "Deployment") => Some(resource("apps", "ReplicaSet", "replicasets")),
-        ("batch", "CronJob") => Some(resource("batch", "Job", "jobs")),
-        ("apps", "ReplicaSet" | "StatefulSet" | "DaemonSet")
-        | ("batch", "Job")
-        | ("", "ReplicationController") => Some(resource("", "Pod", "pods")),
-        _ => None,
-    }
-}
-
 fn is_pod(id: &ObjectId) -> bool {
     id.group.is_empty() && id.kind == "Pod"
 }
@@ -100,7 +81,16 @@ fn is_pod(id: &ObjectId) -> bool {
 impl<'a> Chain<'a> {
     fn new(deletion: &'a Deletion<'a>, operated: Operated) -> Self {
         let (links, asking, asked) = (BTreeMap::new(), FuturesUnordered::new(), BTreeMap::new());
-        Self { deletion, links, held_back: None, operated, asking, asked, slowest: Duration::ZERO }
+        Self {
+            deletion,
+            links,
+            held_back: None,
+            walk: Walk::default(),
+            operated,
+            asking,
+            asked,
+            slowest: Duration::ZERO,
+        }
     }
 
     /// Lists what [`Self::delete`] would delete.
@@ -139,8 +129,13 @@ impl<'a> Chain<'a> {
         chain.record_roots(ids, owner).await?;
         chain.record_owned().await?;
         chain.note_ending_pods();
-        // What runs for custom resources is looked for once all that is known was told to end.
-        let had_pods = !chain.operated.is_empty() || chain.links.values().any(|link| is_pod(&link.id));
+        // Under a deadline, other pods are searched for only once all that is known was told to end.
+        let is_urgent = deletion.pods.is_some();
+        if !is_urgent {
+            chain.record_operated(owner).await;
+        }
+        let had_pods =
+            (is_urgent && !chain.operated.is_empty()) || chain.links.values().any(|link| is_pod(&link.id));
         let mut pause = FIRST_PAUSE;
         let (mut confirmed, mut refused_since) = (!had_pods, None::<Instant>);
         loop {
@@ -189,8 +184,31 @@ impl<'a> Chain<'a> {
         chain.held_back.map_or(Ok(listed.len()), Err)
     }
 
+    /// A planned stop has protected all volumes beforehand. One with a deadline does it beside its first reads.
+    async fn look_and_protect<'i>(
+        deletion: &Deletion<'_>,
+        ids: &[&'i ObjectId],
+        owner: &Owner,
+    ) -> Result<(Vec<(&'i ObjectId, Look)>, Option<Unprotected>), ApiError> {
+        if deletion.pods.is_none() {
+            return Ok((deletion.look_at_all(ids, owner).await?, None));
+        }
+        let looks = Box::pin(deletion.look_at_all(ids, owner));
+        Ok(match select(looks, Box::pin(deletion.protect_volumes(ids, owner))).await {
+            Either::Right((protected, looks)) => (looks.await?, protected.err()),
+            Either::Left((looks, protect)) if ids.iter().any(|id| may_have_volumes(id)) => {
+                (looks?, protect.await.err())
+            }
+            // Other workloads hardly ever own a PVC.
+            Either::Left((looks, protect)) => {
+                (looks?, tokio::time::timeout(USUAL, protect).await.ok().and_then(Result::err))
+            }
+        })
+    }
+
     async fn record_roots(&mut self, ids: &[&ObjectId], owner: &Owner) -> Result<(), DeleteError> {
-        for (id, look) in self.deletion.look_at_all(ids, owner).await? {
+        let (looks, unprotected) = Self::look_and_protect(self.deletion, ids, owner).await?;
+        for (id, look) in looks {
             let known = self.deletion.tracker.borrow().inventory.get(id).map(|entry| entry.uid.clone());
             let (uid, live) = match look {
                 Look::Foreign => {
@@ -204,13 +222,11 @@ impl<'a> Chain<'a> {
                 // Gone, but what it owned may still run: an earlier process may have begun to delete it.
                 Look::Gone => (known.unwrap_or_default(), None),
                 Look::Live(live) => {
-                    // A set that cannot let go of its data is held back alone.
-                    if id.group == "apps"
-                        && id.kind == "StatefulSet"
-                        && !live.is_deleting()
-                        && let Err(error) = self.deletion.free_claims(id, &live.uid).await
+                    // Only the workloads whose volumes are in danger are held back.
+                    if let Some(unprotected) =
+                        unprotected.as_ref().filter(|one| one.holds_back(id) && !live.is_deleting())
                     {
-                        self.held_back.get_or_insert(error);
+                        self.held_back = Some(unprotected.error.clone());
                         continue;
                     }
                     (live.uid.clone(), Some(live.metadata))
@@ -236,44 +252,22 @@ impl<'a> Chain<'a> {
             pod: None,
             restarted: false,
         };
+        self.walk.add(id, "v1", &uid, None);
         self.links.insert(uid, link);
     }
 
-    /// Adds what the links own, level by level, until nothing new is found.
+    /// Adds what the links own.
     async fn record_owned(&mut self) -> Result<(), ApiError> {
-        let mut seen: BTreeSet<(GroupKind, String)> = BTreeSet::new();
-        loop {
-            // Each kind is listed once per namespace and round; a kind comes up when its owners do.
-            let mut wanted: BTreeMap<(GroupKind, String), ApiResource> = BTreeMap::new();
-            for link in self.links.values() {
-                if let Some(resource) = owned_kind(&link.id.group_kind()) {
-                    let kind = GroupKind { group: resource.group.clone(), kind: resource.kind.clone() };
-                    let key = (kind, link.id.namespace.clone());
-                    if !seen.contains(&key) {
-                        wanted.insert(key, resource);
-                    }
-                }
-            }
-            // Owners before what they own, so that a Deployment's ReplicaSets are known when its pods are listed.
-            let pods_last = wanted.keys().any(|(kind, _)| kind.kind != "Pod");
-            wanted.retain(|(kind, _), _| !pods_last || kind.kind != "Pod");
-            if wanted.is_empty() {
-                return Ok(());
-            }
-            let deletion = self.deletion;
-            let lists: Vec<_> = (wanted.iter())
-                .map(|(key, resource)| async move {
-                    (key, deletion.cluster.list_metadata(resource, &key.1, None).await)
-                })
-                .collect();
-            let lists = concurrently(lists).await;
-            for (key, items) in lists {
-                for item in items? {
-                    self.adopt(&key.0, item.metadata);
-                }
-                seen.insert(key.clone());
-            }
+        self.walk.run(self.deletion.cluster).await;
+        for object in self.walk.found() {
+            let (id, uid) = (object.id.clone(), object.uid().to_owned());
+            let level = self.walk.lineage(&uid).count() - 1;
+            let new =
+                Link { id, uid: uid.clone(), level, listed: false, live: None, pod: None, restarted: false };
+            let link = self.links.entry(uid).or_insert(new);
+            (link.level, link.live) = (link.level.max(level), Some(object.metadata.clone()));
         }
+        self.walk.error().cloned().map_or(Ok(()), Err)
     }
 
     /// Adds the pods that run for custom resources.
@@ -301,32 +295,10 @@ impl<'a> Chain<'a> {
         });
     }
 
-    /// Takes an object into the chain if one of the links owns it.
-    fn adopt(&mut self, kind: &GroupKind, metadata: ObjectMeta) {
-        let owners = metadata.owner_references.iter().flatten();
-        let Some(level) =
-            owners.filter_map(|owner| self.links.get(&owner.uid)).map(|owner| owner.level + 1).max()
-        else {
-            return;
-        };
-        let (name, namespace) =
-            (metadata.name.clone().unwrap_or_default(), metadata.namespace.clone().unwrap_or_default());
-        let id = ObjectId { group: kind.group.clone(), kind: kind.kind.clone(), namespace, name };
-        let uid = metadata.uid.clone().unwrap_or_default();
-        let new =
-            Link { id, uid: uid.clone(), level, listed: false, live: None, pod: None, restarted: false };
-        let link = self.links.entry(uid).or_insert(new);
-        link.level = link.level.max(level);
-        link.live = Some(metadata);
-    }
-
     /// Puts what stands between workloads and pods into the inventory: if this process dies after it is deleted, the
     /// next one could not tell any more whose the pods are.
     fn note_between(&mut self) {
-        let between = self
-            .links
-            .values_mut()
-            .filter(|link| !link.listed && owned_kind(&link.id.group_kind()).is_some());
+        let between = self.links.values_mut().filter(|link| !link.listed && owned_kind(&link.id).is_some());
         let mut entries = Vec::new();
         for link in between {
             link.listed = true;

@@ -1,22 +1,17 @@
-//! Whether pods run for a custom resource, found out from the pods' side: what is between them only its controller knows.
-
-use std::collections::BTreeSet;
+//! Whether pods may run for a custom resource. Beyond what the walk proves, this counts what is only likely: its answer
+//! delays a start elsewhere, and deletes nothing.
 
 use flagship_k8s_api::{FIELD_MANAGER, MULTICLUSTER_LABEL};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, OwnerReference};
-use kube::core::{ApiResource, GroupVersionKind, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use kube::core::ObjectMeta;
 
+use super::walk::{Answer, Object, PODS, Walk};
 use crate::client::cluster::Cluster;
 use crate::client::ownership::{is_tool, manages};
-use crate::model::catalog::resource_of;
 use crate::model::error::ApiError;
-use crate::model::object::{ObjectId, pod_id};
-use crate::model::stage::is_custom_resource;
+use crate::model::object::{ObjectId, owner_id};
 
-/// Owners above a pod that are followed: people's operators have three or four.
-const MAX_DEPTH: usize = 10;
-
-/// A custom resource that is being deleted.
+/// A custom resource.
 pub(crate) struct Parent<'a> {
     pub(crate) id: &'a ObjectId,
     pub(crate) metadata: &'a ObjectMeta,
@@ -28,57 +23,48 @@ impl Cluster {
         if parent.id.namespace.is_empty() {
             return Some("it is cluster-scoped, so its pods could be anywhere".into());
         }
-        match self.running_dependent(parent).await {
+        let mut walk = Walk::of(PODS);
+        walk.add(parent.id, "", parent.metadata.uid.as_deref().unwrap_or_default(), None);
+        let answer = walk.run(self).await;
+        let is_pod = |object: &&Object| object.id.is("", "Pod");
+        let dependent = match &answer {
+            Answer::Found => {
+                let lineage = walk.found().filter(is_pod).take(1).flat_map(|pod| walk.lineage(pod.uid()));
+                Ok(lineage.map(|node| &node.id).filter(|id| *id != parent.id).last())
+            }
+            Answer::Unknown(error) => Err(error),
+            Answer::None => {
+                let mut objects = walk.seen().filter(is_pod).flat_map(|pod| walk.with_owners(pod));
+                objects.find_map(|object| parent.likely_dependent(&walk, object).transpose()).transpose()
+            }
+        };
+        match dependent {
             Ok(dependent) => dependent.map(|id| format!("{id} may run for it")),
             Err(error) => Some(format!("cannot look for its pods: {error}")),
         }
     }
-
-    /// Walks up from the namespace's pods to an object that belongs to the parent, or may.
-    async fn running_dependent(&self, parent: &Parent<'_>) -> Result<Option<ObjectId>, ApiError> {
-        let namespace = &parent.id.namespace;
-        let pods = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Pod"));
-        let pods = self.list_metadata(&pods, namespace, None).await?;
-        let mut level: Vec<_> = pods.into_iter().map(|pod| (pod_id(&pod.metadata), pod.metadata)).collect();
-        let catalog = self.catalog().await?;
-        let mut seen = BTreeSet::new();
-        for _ in 0..MAX_DEPTH {
-            for (id, object) in std::mem::take(&mut level) {
-                let owners = object.owner_references.as_deref().unwrap_or_default();
-                let is_owned = owners.iter().any(|owner| Some(&owner.uid) == parent.metadata.uid.as_ref());
-                if is_owned || (owners.is_empty() && parent.may_have_created(&object)) {
-                    return Ok(Some(id));
-                }
-                for owner in owners.iter().filter(|owner| seen.insert(owner.uid.clone())) {
-                    let (above, version) = owner_id(owner, namespace);
-                    // Nodes own their static pods, and have no owner.
-                    if catalog.preferred(&above.group_kind()).is_some_and(|kind| !kind.namespaced) {
-                        continue;
-                    }
-                    let api = self.api(&resource_of(&catalog, &above, version), namespace);
-                    match self.find(&above, || api.get_metadata_opt(&above.name)).await {
-                        Ok(Some(found)) if found.metadata.uid.as_ref() == Some(&owner.uid) => {
-                            level.push((above, found.metadata));
-                        }
-                        // The owner went before its pods did.
-                        Ok(_) => return Ok(Some(id)),
-                        Err(error) if error.code() == 403 && parent.is_unrelated(&above, &object) => {}
-                        Err(error) => return Err(error),
-                    }
-                }
-            }
-        }
-        Ok(level.pop().map(|(id, _)| id))
-    }
-}
-
-fn owner_id<'a>(owner: &'a OwnerReference, namespace: &str) -> (ObjectId, &'a str) {
-    let (group, version) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
-    let (kind, name) = (owner.kind.clone(), owner.name.clone());
-    (ObjectId { group: group.into(), kind, namespace: namespace.into(), name }, version)
 }
 
 impl Parent<'_> {
+    fn likely_dependent<'w>(
+        &self,
+        walk: &'w Walk,
+        object: &'w Object,
+    ) -> Result<Option<&'w ObjectId>, &'w ApiError> {
+        for owner in object.owners() {
+            match walk.unread(owner) {
+                None => {}
+                // The owner went before its pods did.
+                Some(None) => return Ok(Some(&object.id)),
+                Some(Some(error))
+                    if error.code() == 403 && self.is_unrelated(&owner_id(owner, "").0, &object.metadata) => {
+                }
+                Some(Some(error)) => return Err(error),
+            }
+        }
+        Ok((object.owners().is_empty() && self.may_have_created(&object.metadata)).then_some(&object.id))
+    }
+
     /// Some operators set no owner reference. A younger object without one therefore counts, unless its field managers
     /// show that somebody else deployed it.
     fn may_have_created(&self, object: &ObjectMeta) -> bool {
@@ -95,9 +81,9 @@ impl Parent<'_> {
     }
 
     /// Whether an owner that cannot be read is another operator's resource, judging by its kind and its dependent.
-    fn is_unrelated(&self, owner: &ObjectId, dependent: &ObjectMeta) -> bool {
-        is_custom_resource(&owner.group_kind())
-            && domain(&owner.group) != domain(&self.id.group)
+    pub(crate) fn is_unrelated(&self, owner: &ObjectId, dependent: &ObjectMeta) -> bool {
+        owner.is_custom_resource()
+            && owner.group_kind().domain() != self.id.group_kind().domain()
             && !self.is_referenced_by(dependent)
             && !self.is_in_name_of(dependent)
     }
@@ -107,7 +93,7 @@ impl Parent<'_> {
     }
 
     /// Whether the parent's operator wrote the object, or a label or annotation points to the parent.
-    fn is_referenced_by(&self, object: &ObjectMeta) -> bool {
+    pub(crate) fn is_referenced_by(&self, object: &ObjectMeta) -> bool {
         let points_here = |(key, value): (&String, &String)| {
             key == MULTICLUSTER_LABEL
                 || key.split_once('/').is_some_and(|(prefix, _)| prefix.ends_with(&self.id.group))
@@ -131,9 +117,4 @@ fn writers(object: &ObjectMeta) -> impl Iterator<Item = &ManagedFieldsEntry> {
     let entries = object.managed_fields.iter().flatten();
     entries
         .filter(|entry| !matches!(entry.manager.as_deref(), Some(FIELD_MANAGER | "kube-controller-manager")))
-}
-
-/// The last two labels of an API group: one operator may have several groups.
-fn domain(group: &str) -> &str {
-    group.rmatch_indices('.').nth(1).map_or(group, |(at, _)| &group[at + 1..])
 }

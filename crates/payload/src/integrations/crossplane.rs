@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::integration::{Integration, Typed};
-use super::tracking::Tracking;
+use super::tracking::{Protection, Tracking};
 use crate::model::object::{ObjectId, is_dns_name};
 
 pub(super) struct Crossplane;
@@ -17,7 +17,7 @@ impl Integration for Crossplane {
             // Claims of two kinds may have one name.
             ("crossplane.io/composite", composite.to_owned()),
         ];
-        Some(Tracking { is_indirect: true, ..Tracking::new(id, "crossplane", labels) })
+        Some(Tracking { is_indirect: true, protection: |_| Protection::Unneeded, generated_name: Some(composite.to_owned()).filter(|name| *name != id.name), ..Tracking::new(id, "crossplane", labels) })
     }
 
     /// Claim and composite are of one group and version.

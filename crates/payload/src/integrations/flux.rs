@@ -7,12 +7,16 @@ use serde_json::{Map, Value, json};
 
 use super::helm;
 use super::integration::{Integration, Typed};
-use super::tracking::Tracking;
+use super::tracking::{Protection, Tracking};
+use crate::model::object::{GroupKind, ObjectId, annotation, annotations, is_dns_label, is_dns_name, label};
+use crate::model::stage::{is_custom_resource};
 use crate::model::json::{condition, items};
-use crate::model::object::{GroupKind, ObjectId, annotation, annotations, is_dns_label, is_dns_name};
 use crate::model::retention::{DATA};
 
 const KEEP: (&str, &str) = ("kustomize.toolkit.fluxcd.io/prune", "disabled");
+/// Flux does not prune an object with one of these either.
+const IGNORED: [(&str, &str); 2] =
+    [("kustomize.toolkit.fluxcd.io/reconcile", "disabled"), ("kustomize.toolkit.fluxcd.io/ssa", "Ignore")];
 
 pub(super) struct Flux;
 
@@ -37,8 +41,9 @@ impl Integration for Flux {
         &["kustomize-controller"]
     }
 
-    fn has_keep_mark(&self, _: &GroupKind, object: &ObjectMeta) -> bool {
-        is_kept(object)
+    /// People have Flux ignore a custom resource while they edit it. That must not make it run in two clusters.
+    fn has_keep_mark(&self, kind: &GroupKind, object: &ObjectMeta) -> bool {
+        if is_custom_resource(kind) { has_mark(object, KEEP) } else { is_kept(object) }
     }
 
     /// Has Flux mark the data that it creates, so it leaves that behind.
@@ -99,11 +104,15 @@ impl Integration for Flux {
         let tracking = match Kind::of(&id.group_kind()).filter(|_| !spec["kubeConfig"].is_object())? {
             Kind::Kustomization => {
                 let labels = named("kustomize.toolkit.fluxcd.io/name", "kustomize.toolkit.fluxcd.io/namespace");
-                Tracking { keeps: is_kept, ..Tracking::new(id, "kustomize-controller", labels) }
+                let protection = |pvc: &ObjectMeta| match is_kept(pvc) {
+                    true => Protection::Unneeded,
+                    false => Protection::Annotation(KEEP.0, KEEP.1.into()),
+                };
+                Tracking { keeps: is_kept, protection, ..Tracking::new(id, "kustomize-controller", labels) }
             }
             Kind::HelmRelease => {
                 let labels = named("helm.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/namespace");
-                Tracking { keeps: helm::is_kept, ..Tracking::new(id, "helm-controller", labels) }
+                Tracking { keeps: helm::is_kept_by_release, protection: helm::protection, ..Tracking::new(id, "helm-controller", labels) }
             }
         };
         // An uninstall takes the inventory away.
@@ -111,9 +120,9 @@ impl Integration for Flux {
         // Flux writes the inventory only after it has applied everything.
         let may_lag = !status["inventory"].is_object()
             || (condition(object, "Ready") != Some("True") && spec["prune"] != false);
-        let tracking = Tracking { inventory: has_inventory.then(|| inventory(object).collect()), may_lag, ..tracking };
-        let places = inventory(object).map(|listed| (listed.group_kind(), listed.namespace));
-        Some(tracking.in_namespace(spec["targetNamespace"].as_str()).in_places(places))
+        let deletes = spec["suspend"] != true && !orphans(spec);
+        let tracking = Tracking { may_lag, deletes, ..tracking }.in_namespace(spec["targetNamespace"].as_str());
+        Some(if has_inventory { tracking.listing(inventory(object).collect()) } else { tracking })
     }
 
     fn awaits_install(&self, (kind, object): Typed<'_>) -> bool {
@@ -127,9 +136,6 @@ impl Integration for Flux {
     }
 }
 
-fn is_kept(object: &ObjectMeta) -> bool {
-    annotation(object, KEEP.0).is_some_and(|word| word.trim().eq_ignore_ascii_case(KEEP.1))
-}
 
 fn orphans(spec: &Value) -> bool {
     match spec["deletionPolicy"].as_str() {
@@ -156,6 +162,15 @@ fn mark(key: &str, value: &str) -> Value {
     let target =
         json!({"kind": format!("({kinds})"), "annotationSelector": format!("{DELETION_ANNOTATION}!=delete")});
     json!({"patch": patch.to_string(), "target": target})
+}
+
+/// Flux takes each mark as a label or as an annotation.
+fn has_mark(object: &ObjectMeta, (key, value): (&str, &str)) -> bool {
+    [label(object, key), annotation(object, key)].into_iter().flatten().any(|word| word.trim().eq_ignore_ascii_case(value))
+}
+
+fn is_kept(object: &ObjectMeta) -> bool {
+    has_mark(object, KEEP) || IGNORED.into_iter().any(|mark| has_mark(object, mark))
 }
 
 #[cfg(test)]

@@ -3,9 +3,12 @@
 use kube::core::ObjectMeta;
 
 use super::integration::Integration;
+use super::tracking::Protection;
 use crate::model::object::{GroupKind, annotation};
 
 pub(super) const KEEP: (&str, &str) = ("helm.sh/resource-policy", "keep");
+const SKIPPED_HOOKS: [&str; 7] =
+    ["pre-delete", "post-delete", "pre-rollback", "post-rollback", "test", "test-success", "test-failure"];
 
 pub(super) struct Helm;
 
@@ -17,8 +20,26 @@ impl Integration for Helm {
     fn has_keep_mark(&self, _: &GroupKind, object: &ObjectMeta) -> bool {
         is_kept(object)
     }
+
+    /// `helm template` prints every hook. One that also runs at an install or upgrade is applied.
+    fn skips(&self, object: &ObjectMeta) -> Option<String> {
+        let hooks = annotation(object, "helm.sh/hook")?;
+        let is_skipped = |hook: &str| SKIPPED_HOOKS.iter().any(|skipped| hook.trim().eq_ignore_ascii_case(skipped));
+        hooks.split(',').all(is_skipped).then(|| format!("it is a Helm hook ({})", hooks.trim()))
+    }
 }
 
-pub(super) fn is_kept(object: &ObjectMeta) -> bool {
+/// An uninstall goes by the release's stored manifest, so a mark that somebody added to the live object does not count.
+pub(super) fn is_kept_by_release(object: &ObjectMeta) -> bool {
+    let by_helm = object.managed_fields.iter().flatten().filter(|entry| entry.manager.as_ref().is_some_and(|name| name.contains("helm")));
+    let mut fields = by_helm.filter_map(|entry| entry.fields_v1.as_ref());
+    is_kept(object) && fields.any(|fields| fields.0["f:metadata"]["f:annotations"][format!("f:{}", KEEP.0)].is_object())
+}
+
+pub(super) fn protection(pvc: &ObjectMeta) -> Protection {
+    if is_kept_by_release(pvc) { Protection::Unneeded } else { Protection::Impossible }
+}
+
+fn is_kept(object: &ObjectMeta) -> bool {
     annotation(object, KEEP.0).is_some_and(|word| word.trim().eq_ignore_ascii_case(KEEP.1))
 }

@@ -21,6 +21,11 @@ pub(crate) trait Integration: Sync {
         false
     }
 
+    /// Why this tool would not apply the manifest when it installs the application.
+    fn skips(&self, object: &ObjectMeta) -> Option<String> {
+        None
+    }
+
     /// Changes a manifest before it is applied.
     fn adapt(&self, kind: &GroupKind, body: &mut Map<String, Value>) {}
 
@@ -57,6 +62,11 @@ pub(crate) trait Integration: Sync {
     /// The conditions of which one will report readiness, the preferred one first. Empty: there may never be one.
     fn ready_conditions(&self, object: Typed<'_>) -> &'static [&'static str] {
         &[]
+    }
+
+    /// For a kind that reports its state without conditions: why it is not ready, or `Ok`.
+    fn readiness(&self, object: Typed<'_>) -> Option<Result<(), String>> {
+        None
     }
 
     /// Whether its workloads are missing because it has not been installed yet.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::integration::{Integration, Typed};
-use super::tracking::Tracking;
+use super::tracking::{Protection, Tracking};
 use crate::model::json::{items, text};
 use crate::model::object::{GroupKind, ObjectId};
 
@@ -28,7 +28,8 @@ impl Integration for Kro {
         let metadata = &object["metadata"];
         let uid = metadata["uid"].as_str().filter(|_| self.is_instance((&id.group_kind(), object)))?;
         let tracking = Tracking::new(id, "kro", vec![("kro.run/instance-id", uid.to_owned())]);
-        Some(tracking.in_places(apply_set(id, metadata)))
+        let protection = |_: &_| Protection::Label("applyset.kubernetes.io/part-of");
+        Some(Tracking { protection, ..tracking }.in_places(apply_set(id, metadata)))
     }
 
     /// Older versions have the second.

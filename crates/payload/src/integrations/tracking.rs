@@ -8,6 +8,16 @@ use kube::core::ObjectMeta;
 use crate::model::object::{GroupKind, ObjectId, is_dns_label};
 use crate::model::stage::Stage;
 
+/// How to keep a resource's controller from deleting a PVC.
+pub(crate) enum Protection {
+    /// The controller leaves it alone, or leaves it to the garbage collector.
+    Unneeded,
+    Annotation(&'static str, String),
+    /// The controller selects by this label, and does not take the PVC back while it has another value.
+    Label(&'static str),
+    Impossible,
+}
+
 /// How to find the objects of one resource.
 #[derive(Debug, Clone)]
 pub(crate) struct Tracking {
@@ -21,6 +31,14 @@ pub(crate) struct Tracking {
     pub(super) may_lag: bool,
     /// Its objects have an owner that is never listed.
     pub(super) is_indirect: bool,
+    /// Whether an object names the resource, which comes first, by an annotation. `None`: the labels decide.
+    pub(super) is_annotated: fn(&ObjectId, &ObjectId, &ObjectMeta) -> Option<bool>,
+    pub(super) resource: ObjectId,
+    /// Whether its objects are deleted with it.
+    pub(crate) deletes: bool,
+    pub(crate) protection: fn(&ObjectMeta) -> Protection,
+    /// A name that its objects may have in theirs, and that its successor will not have.
+    pub(crate) generated_name: Option<String>,
     /// Whether the controller leaves this object behind.
     pub(crate) keeps: fn(&ObjectMeta) -> bool,
     /// Where its workloads may be.
@@ -37,6 +55,11 @@ impl Tracking {
             inventory: None,
             may_lag: true,
             is_indirect: false,
+            is_annotated: |_, _, _| None,
+            resource: id.clone(),
+            deletes: true,
+            protection: |_| Protection::Impossible,
+            generated_name: None,
             keeps: |_| false,
             namespaces: BTreeSet::new(),
             places: BTreeSet::new(),
@@ -59,6 +82,16 @@ impl Tracking {
         self
     }
 
+    /// With the list of its objects. PVCs are also searched in the Namespaces on it.
+    pub(super) fn listing(self, objects: BTreeSet<ObjectId>) -> Self {
+        let place = |id: &ObjectId| match id.is("", "Namespace") {
+            true => (GroupKind::new("", "PersistentVolumeClaim"), id.name.clone()),
+            false => (id.group_kind(), id.namespace.clone()),
+        };
+        let tracking = self.in_places(objects.iter().map(place));
+        Self { inventory: Some(objects), ..tracking }
+    }
+
     /// The objects that it lists.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &ObjectId> {
         self.inventory.iter().flatten()
@@ -79,6 +112,6 @@ impl Tracking {
             }
             None => is_written,
         };
-        is_labelled && is_proven && !is_anothers
+        (self.is_annotated)(&self.resource, id, object).unwrap_or(is_labelled) && is_proven && !is_anothers
     }
 }

@@ -2,6 +2,7 @@
 
 use std::any::TypeId;
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use flagship_k8s_api::MultiCluster;
 use k8s_openapi::{NamespaceResourceScope, Resource};
@@ -37,13 +38,11 @@ impl Catalog {
         let mut own_kinds = Self::default();
         let made: BTreeSet<GroupKind> =
             payload.iter().flat_map(|manifest| own_kinds.learn(manifest)).collect();
-        let own: BTreeSet<String> = kinds().into_iter().map(|kind| kind.resource.group).collect();
         let is_known = |wanted: &GroupKind| made.contains(wanted) || catalog.preferred(wanted).is_some();
         let mut assumed: Vec<Kind> = Vec::new();
         for manifest in payload {
             let wanted = GroupKind { group: manifest.group.clone(), kind: manifest.kind.clone() };
-            // Only groups of Kubernetes itself have no dot.
-            if wanted.group.contains('.') && !own.contains(&wanted.group) && !is_known(&wanted) {
+            if !is_builtin_group(&wanted.group) && !is_known(&wanted) {
                 let named = GroupVersionKind::gvk(&wanted.group, &manifest.version, &wanted.kind);
                 let kind = Kind { resource: ApiResource::from_gvk(&named), namespaced: true };
                 if !assumed.contains(&kind) {
@@ -54,6 +53,13 @@ impl Catalog {
         assumed.iter().cloned().for_each(|kind| catalog.add(kind));
         (catalog, assumed)
     }
+}
+
+/// Whether Kubernetes itself serves this group. A CRD's group must have a dot, which covers groups that were removed.
+pub(crate) fn is_builtin_group(group: &str) -> bool {
+    static GROUPS: LazyLock<BTreeSet<String>> =
+        LazyLock::new(|| kinds().into_iter().map(|kind| kind.resource.group).collect());
+    !group.contains('.') || GROUPS.contains(group)
 }
 
 /// There is no way to list the types: `tests/payload_verbs.rs` holds this against what a real API server serves.

@@ -313,6 +313,14 @@ impl fmt::Display for Stuck {
     }
 }
 
+/// `None` for a read that was refused for good.
+pub(crate) fn permitted<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
+    match result {
+        Err(error) if error.is_transient() => Err(error),
+        other => Ok(other.ok()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

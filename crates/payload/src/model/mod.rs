@@ -4,6 +4,7 @@ pub(crate) mod builtin;
 pub(crate) mod catalog;
 pub(crate) mod error;
 pub(crate) mod json;
+pub(crate) mod load_balancer;
 pub(crate) mod object;
 pub(crate) mod observer;
 pub(crate) mod owner;

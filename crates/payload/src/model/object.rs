@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::core::ObjectMeta;
 use serde_json::{Map, Value};
 
@@ -42,6 +43,11 @@ pub struct GroupKind {
 }
 
 impl GroupKind {
+    /// The last two labels of its group: one operator may have several groups.
+    pub(crate) fn domain(&self) -> &str {
+        self.group.rmatch_indices('.').nth(1).map_or(&self.group, |(at, _)| &self.group[at + 1..])
+    }
+
     pub(crate) fn new(group: &str, kind: &str) -> Self {
         Self { group: group.into(), kind: kind.into() }
     }
@@ -159,4 +165,25 @@ pub(crate) fn marks(body: &Map<String, Value>) -> ObjectMeta {
         annotations: Some(annotations(body)),
         ..ObjectMeta::default()
     }
+}
+
+/// The object that a reference names, if it is in this namespace, and its version.
+pub(crate) fn owner_id<'a>(owner: &'a OwnerReference, namespace: &str) -> (ObjectId, &'a str) {
+    let (group, version) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
+    (ObjectId::new(group, &owner.kind, namespace, &owner.name), version)
+}
+
+pub(crate) fn owner_reference(id: &ObjectId, version: &str, uid: &str) -> OwnerReference {
+    let api_version = if id.group.is_empty() { version.into() } else { format!("{}/{version}", id.group) };
+    OwnerReference {
+        api_version,
+        kind: id.kind.clone(),
+        name: id.name.clone(),
+        uid: uid.into(),
+        ..Default::default()
+    }
+}
+
+pub(crate) fn metadata_of(object: &Value) -> ObjectMeta {
+    serde_json::from_value(object["metadata"].clone()).unwrap_or_default()
 }

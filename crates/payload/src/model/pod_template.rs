@@ -1,7 +1,9 @@
 //! The pods that a built-in workload asks for.
 
 use serde_json::Value;
+use std::collections::BTreeSet;
 
+use crate::model::json::items;
 use crate::model::object::ObjectId;
 
 /// Whether an object makes pods run at all as it stands.
@@ -33,4 +35,26 @@ pub(crate) fn pod_template<'a>(id: &ObjectId, body: &'a Value) -> Option<&'a Val
         _ => return None,
     };
     body.pointer(path).filter(|template| template["spec"].is_object())
+}
+
+/// The ConfigMaps and Secrets that a workload's pods use, optional ones included.
+pub(crate) fn configs_of(id: &ObjectId, live: &Value) -> BTreeSet<ObjectId> {
+    let mut configs = BTreeSet::new();
+    let mut unread = Vec::from_iter(pod_template(id, live).map(|template| &template["spec"]));
+    while let Some(value) = unread.pop() {
+        unread.extend(items(value));
+        for (key, field) in value.as_object().into_iter().flatten() {
+            let kind = match key.as_str() {
+                "configMap" | "configMapRef" | "configMapKeyRef" => "ConfigMap",
+                "secret" | "secretRef" | "secretKeyRef" => "Secret",
+                _ => {
+                    unread.push(field);
+                    continue;
+                }
+            };
+            let name = field["name"].as_str().or(field["secretName"].as_str()).unwrap_or_default().into();
+            configs.insert(ObjectId { group: String::new(), kind: kind.into(), name, ..id.clone() });
+        }
+    }
+    configs
 }

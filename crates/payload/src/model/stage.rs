@@ -1,5 +1,6 @@
 //! The classes of kinds, and the order in which they are applied.
 
+use crate::model::builtin::is_builtin_group;
 use crate::model::object::{GroupKind, ObjectId};
 
 /// When an object is applied. Deleting goes the other way.
@@ -39,10 +40,10 @@ impl Stage {
     }
 }
 
-/// Whether objects of a kind may own something that runs and cannot be listed: custom resources, which only their own
-/// controllers understand. The groups of Kubernetes itself have no dot or end in `.k8s.io`; what those own is known.
+/// Whether Kubernetes itself does not define this kind, so only its own controller knows what it runs. A name does not tell:
+/// the groups of Gateway API and of volume snapshots end in `.k8s.io` too.
 pub(crate) fn is_custom_resource(kind: &GroupKind) -> bool {
-    kind.group.contains('.') && !kind.group.ends_with(".k8s.io")
+    !is_builtin_group(&kind.group)
 }
 
 impl ObjectId {

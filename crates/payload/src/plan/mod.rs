@@ -22,7 +22,7 @@ use crate::integrations;
 use crate::manifest::ParseWarning;
 use crate::model::catalog::Catalog;
 use crate::model::error::ApiError;
-use crate::model::object::{GroupKind, Manifest, ObjectId, Place};
+use crate::model::object::{GroupKind, Manifest, ObjectId, Place, marks};
 use crate::model::owner::{Owner, Reach};
 use crate::model::stage::Stage;
 use crate::plan::adapt::adapt;
@@ -129,6 +129,7 @@ impl Plan {
         owner: Owner,
         reach: Reach,
     ) -> Result<Self, Objections> {
+        let (manifests, skipped) = without_skipped(manifests);
         let mut catalog = catalog.clone();
         let made_kinds: BTreeSet<GroupKind> =
             manifests.iter().flat_map(|manifest| catalog.learn(manifest)).collect();
@@ -175,7 +176,11 @@ impl Plan {
         let autoscaled = autoscalers.filter_map(scale_target).collect();
         let warnings =
             objects.iter().filter_map(ambiguous).chain(objects.iter().flat_map(integration_warnings));
-        let warnings = warnings.chain(objects.iter().filter_map(threshold::invalid)).chain(exports).collect();
+        let warnings = warnings
+            .chain(objects.iter().filter_map(threshold::invalid))
+            .chain(skipped)
+            .chain(exports)
+            .collect();
         generated.retain(|id| !places.contains_key(id));
         Ok(Self { owner, reach, objects, made_kinds, autoscaled, generated, warnings })
     }
@@ -399,6 +404,19 @@ fn integration_warnings(object: &PlannedObject) -> Vec<ParseWarning> {
     warnings
         .map(|what| ParseWarning { place: place.clone(), line: place.line, message: format!("{id} {what}") })
         .collect()
+}
+
+/// Takes out the manifests that their own tool would not install, and names each in a warning.
+fn without_skipped(mut manifests: Vec<Manifest>) -> (Vec<Manifest>, Vec<ParseWarning>) {
+    let mut warnings = Vec::new();
+    manifests.retain(|Manifest { kind, name, body, place, .. }| {
+        let marks = marks(body);
+        let Some(why) = integrations::all().find_map(|one| one.skips(&marks)) else { return true };
+        let message = format!("{kind} {name} is not applied: {why}");
+        warnings.push(ParseWarning { place: place.clone(), line: place.line, message });
+        false
+    });
+    (manifests, warnings)
 }
 
 #[cfg(test)]

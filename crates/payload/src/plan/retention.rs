@@ -1,7 +1,9 @@
 //! What stays in the cluster when the payload goes: data, which cannot be made anew from the manifests, and what somebody
 //! marked.
 
-use flagship_k8s_api::DELETION_ANNOTATION;
+use std::collections::BTreeSet;
+
+use flagship_k8s_api::{DELETION_ANNOTATION, FIELD_MANAGER};
 use kube::core::ObjectMeta;
 
 use crate::integrations::has_keep_mark;
@@ -10,6 +12,9 @@ use crate::model::object::{GroupKind, Manifest, annotation, marks};
 use crate::model::retention::{Stay, holds_data};
 use crate::model::stage::{Stage, is_custom_resource};
 use crate::plan::object::PlannedObject;
+
+/// Where managed fields name the keys of a Secret or ConfigMap.
+pub(crate) const KEY_FIELDS: [&str; 3] = ["f:data", "f:binaryData", "f:stringData"];
 
 /// Whether an object stays when it would be deleted: because the lead moves, because it left the payload, because its
 /// MultiCluster goes.
@@ -20,7 +25,7 @@ pub(crate) fn retention(kind: &GroupKind, object: &ObjectMeta) -> Option<Stay> {
         Some(_) => Some(Stay::Marked),
         // Written for other tools, which never meant that it may run in two clusters.
         None if has_keep_mark(kind, object) && Stage::of(kind) != Stage::Workload => Some(Stay::Marked),
-        None => holds_data(kind).then_some(Stay::Data),
+        None => (holds_data(kind) || has_foreign_keys(kind, object)).then_some(Stay::Data),
     }
 }
 
@@ -54,6 +59,23 @@ impl PlannedObject {
     pub(crate) fn retention(&self) -> Option<Stay> {
         retention(&self.id.group_kind(), &marks(&self.body.head))
     }
+}
+
+/// Whether a Secret or ConfigMap of the payload has keys that only somebody else wrote, such as a generated master key.
+fn has_foreign_keys(kind: &GroupKind, object: &ObjectMeta) -> bool {
+    let entries = || object.managed_fields.iter().flatten();
+    let keys = |is_wanted: &dyn Fn(&str) -> bool| -> BTreeSet<&String> {
+        let wanted = entries().filter(|entry| is_wanted(entry.manager.as_deref().unwrap_or_default()));
+        let fields = wanted.filter_map(|entry| entry.fields_v1.as_ref());
+        let maps =
+            fields.flat_map(|fields| KEY_FIELDS.iter().filter_map(|field| fields.0[field].as_object()));
+        maps.flat_map(|map| map.keys()).filter(|key| key.starts_with("f:")).collect()
+    };
+    // Kubernetes fills in the token of a ServiceAccount again.
+    let is_foreign = |manager: &str| ![FIELD_MANAGER, "kube-controller-manager"].contains(&manager);
+    (kind.is("", "Secret") || kind.is("", "ConfigMap"))
+        && entries().any(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER))
+        && !keys(&is_foreign).is_subset(&keys(&|manager| manager == FIELD_MANAGER))
 }
 
 #[cfg(test)]

@@ -216,3 +216,26 @@ fn a_status_is_kept_where_nobody_else_writes_it() {
     assert_eq!(with(""), "kept");
     assert_eq!(with(", subresources: {status: {}}"), Value::Null);
 }
+
+#[test]
+fn hooks_that_are_not_for_an_install_are_skipped_and_named() {
+    let hooked = |(name, key, hook): (&str, &str, &str)| {
+        format!(
+            "---\n{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, annotations: {{{key}: '{hook}'}}}}}}\n"
+        )
+    };
+    let hooks = [
+        ("install", "helm.sh/hook", "pre-install,pre-delete"),
+        ("wipe", "helm.sh/hook", "pre-delete"),
+        ("undo", "helm.sh/hook", "post-delete, pre-rollback"),
+        ("smoke", "helm.sh/hook", "test-success"),
+        ("clean", "argocd.argoproj.io/hook", "PostDelete"),
+    ];
+    let unserved =
+        "---\n{apiVersion: a.io/v1, kind: Probe, metadata: {name: probe, annotations: {helm.sh/hook: test}}}";
+    let plan = plan(&(hooks.map(hooked).concat() + unserved), false).unwrap();
+    assert_eq!(plan.objects().iter().map(|object| &object.id.name).collect::<Vec<_>>(), ["install"]);
+    let named: Vec<_> =
+        plan.warnings().iter().map(|warning| warning.message.split(' ').nth(1).unwrap()).collect();
+    assert_eq!(named, ["wipe", "undo", "smoke", "clean", "probe"]);
+}

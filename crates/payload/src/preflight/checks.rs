@@ -8,6 +8,7 @@ use crate::model::owner::Owner;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
 use crate::preflight::obstacle::{Check, Obstacle, Severity};
+use crate::preflight::volumes::VolumeAccess;
 
 impl Cluster {
     /// Checks admission, quota and nodes for a payload whose objects passed [`Cluster::check`].
@@ -57,6 +58,7 @@ impl Cluster {
             found.extend(self.unmanaged_workloads(plan).await?);
             found.extend(self.paused_with_pods(plan).await?);
         }
+        found.extend(self.volumes_at_risk(owner, inventory, VolumeAccess::DryRun).await?);
         found.extend(self.refused_delete(owner, inventory).await);
         Ok(found)
     }

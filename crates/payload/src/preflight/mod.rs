@@ -17,3 +17,4 @@ pub(crate) mod stranded;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unmanaged;
+pub(crate) mod volumes;

@@ -3,22 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1 as core;
-use kube::api::ListParams;
-use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
 use super::demand::Demand;
 use super::placement::{self, Node};
 use crate::client::cluster::Cluster;
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, permitted};
 use crate::model::json::{condition, is_finished, items, text};
 use crate::model::object::GroupKind;
-use crate::model::observer::Verb;
 use crate::preflight::hindrance::Hindrance;
 use crate::preflight::obstacle::{Check, Obstacle, Severity};
 
-/// Objects per page: a large cluster has thousands of pods.
-const PAGE: u32 = 250;
 /// With more nodes, listing every pod takes longer than a preflight may, so the nodes count as empty.
 const MAX_NODES: usize = 500;
 /// The ConfigMap in kube-system that Cluster Autoscaler maintains.
@@ -108,37 +103,6 @@ impl Cluster {
         let maps = self.typed::<core::ConfigMap>("kube-system");
         let status = self.find(AUTOSCALER_STATUS, || maps.get_metadata_opt(AUTOSCALER_STATUS)).await;
         Ok(permitted(status)?.flatten().is_some())
-    }
-
-    /// Lists a kind of the core group page by page; an empty namespace means all.
-    pub(super) async fn for_each(
-        &self,
-        kind: &str,
-        namespace: &str,
-        mut visit: impl FnMut(Value),
-    ) -> Result<(), ApiError> {
-        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", kind));
-        let api = self.api(&resource, namespace);
-        let mut params = ListParams::default().limit(PAGE);
-        loop {
-            let page = self.ask(Verb::List, &resource.plural, || api.list(&params)).await?;
-            for mut object in page.items {
-                object.metadata.managed_fields = None;
-                visit(serde_json::to_value(object).unwrap_or_default());
-            }
-            match page.metadata.continue_.filter(|next| !next.is_empty()) {
-                Some(next) => params = params.continue_token(&next),
-                None => return Ok(()),
-            }
-        }
-    }
-}
-
-/// `None` for a read that was refused for good.
-pub(crate) fn permitted<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
-    match result {
-        Err(error) if error.is_transient() => Err(error),
-        other => Ok(other.ok()),
     }
 }
 

@@ -27,6 +27,8 @@ pub enum Check {
     Rollout,
     /// The other checks ran to their end in time.
     Incomplete,
+    /// A stop would lose no volume, and the payload would find each again.
+    Volumes,
 }
 
 impl Check {
@@ -40,6 +42,7 @@ impl Check {
         Self::Deletes,
         Self::Rollout,
         Self::Incomplete,
+        Self::Volumes,
     ];
 
     /// Its name in [`IGNORE_PREFLIGHT_ANNOTATION`].
@@ -53,6 +56,7 @@ impl Check {
             Self::Deletes => "deletes",
             Self::Rollout => "rollout",
             Self::Incomplete => "incomplete",
+            Self::Volumes => "volumes",
         }
     }
 

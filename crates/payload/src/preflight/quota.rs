@@ -6,9 +6,8 @@ use serde_json::Value;
 
 use super::demand::{Demand, EPSILON, Resources, Scale, format_amount};
 use super::node_filter::satisfies;
-use super::nodes::permitted;
 use crate::client::cluster::Cluster;
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, permitted};
 use crate::model::json::{items, text};
 use crate::model::object::ObjectId;
 use crate::model::quantity::quantity;

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::nodes::permitted;
 use crate::client::cluster::Cluster;
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, permitted};
 use crate::model::json::items;
 use crate::model::pod_template::pod_template;
 use crate::plan::Plan;

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::node_filter::{has_taint, is_down};
-use super::nodes::permitted;
 use crate::client::cluster::Cluster;
 use crate::inventory::entries::Inventory;
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, permitted};
 use crate::model::json::{condition, is_finished, items, text};
 use crate::model::object::ObjectId;
 use crate::model::owner::Owner;

@@ -3,11 +3,10 @@
 
 use serde_json::Value;
 
-use super::nodes::permitted;
 use crate::client::cluster::{Cluster, concurrently};
 use crate::client::ownership::was_put_back;
 use crate::dependents::running::Parent;
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, permitted};
 use crate::model::json::{condition, is_finished};
 use crate::model::pod_template::runs_something;
 use crate::model::stage::{Stage, is_custom_resource};

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::client::cluster::Cluster;
 use crate::integrations;
 use crate::model::error::ApiError;
-use crate::model::object::{ObjectId, is_dns_label};
+use crate::model::object::{ObjectId, is_dns_name};
 
 /// Set by the scheduler once a pod needs the volume.
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
@@ -37,7 +37,7 @@ impl Cluster {
             && pvc["spec"]["volumeName"].is_null()
             && pvc["metadata"]["annotations"][SELECTED_NODE].is_null();
         let class = pvc["spec"]["storageClassName"].as_str();
-        let Some(name) = class.filter(|name| is_unused && name.split('.').all(is_dns_label)) else {
+        let Some(name) = class.filter(|name| is_unused && is_dns_name(name)) else {
             return Ok(false);
         };
         let (group, kind) = ("storage.k8s.io".into(), "StorageClass".into());

@@ -15,6 +15,7 @@ use crate::model::catalog::{Catalog, resource_of};
 use crate::model::error::ApiError;
 use crate::model::object::{GroupKind, ObjectId, annotation};
 use crate::model::owner::{Owner, Reach};
+use crate::model::retention::Stay;
 use crate::plan::retention::retention;
 use crate::status::readiness::{Readiness, assess};
 
@@ -213,6 +214,17 @@ impl Cluster {
                 if let Some(why) = retention(kind, &metadata) {
                     found.stayed.insert(id, why);
                     continue;
+                }
+                match self.keeps_address(&id, &metadata).await {
+                    Ok(false) => {}
+                    Ok(true) => {
+                        found.stayed.insert(id, Stay::Data);
+                        continue;
+                    }
+                    Err(error) => {
+                        unseen.push(error);
+                        continue;
+                    }
                 }
                 let term = annotation(&metadata, TERM_ANNOTATION).and_then(|term| term.parse().ok());
                 found.term = found.term.max(Term(term.unwrap_or(0)));

@@ -29,6 +29,9 @@ pub fn assess(kind: &GroupKind, object: &Value) -> Readiness {
     {
         return waiting(format!("generation {now} has not been looked at (only {seen})"));
     }
+    if let Some(readiness) = integrations::all().find_map(|one| one.readiness((kind, object))) {
+        return readiness.map_or_else(waiting, |()| Readiness::Ready);
+    }
     let expected = || integrations::all().flat_map(|one| one.ready_conditions((kind, object)));
     match (kind.group.as_str(), kind.kind.as_str()) {
         ("apps", "Deployment") => deployment(object),

@@ -7,13 +7,12 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::client::cluster::{Cluster, concurrently};
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, permitted};
 use crate::model::json::{items, text};
 use crate::model::owner::Owner;
 use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
 use crate::plan::references::{core_id, pull_secrets, running_pod_spec, service_account};
-use crate::preflight::nodes::permitted;
 
 /// Names the MultiCluster of a pulling pod. The payload's own label would make it a part of the payload.
 pub(super) const WARMS_LABEL: &str = "kube-vip.io/warms";

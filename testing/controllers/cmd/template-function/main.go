@@ -1,5 +1,5 @@
 // A composition function for Crossplane that stands in for function-go-templating, which comes as an image.
-// It renders an inline template of one resource.
+// It renders an inline template.
 //
 // Usage: template-function ADDRESS CERTIFICATE KEY
 package main
@@ -30,22 +30,31 @@ type function struct {
 }
 
 func (function) RunFunction(_ context.Context, request *fn.RunFunctionRequest) (*fn.RunFunctionResponse, error) {
-	object, err := render(request)
+	text, err := render(request)
 	if err != nil {
 		return nil, err
 	}
-	notes := object.GetAnnotations()
-	object.SetAnnotations(nil)
-	resource := &fn.Resource{Ready: fn.Ready_READY_FALSE}
-	if notes[annotation+"ready"] == "True" {
-		resource.Ready = fn.Ready_READY_TRUE
+	resources := map[string]*fn.Resource{}
+	for document := range bytes.SplitSeq(text, []byte("\n---\n")) {
+		object := &unstructured.Unstructured{}
+		if err := yaml.Unmarshal(document, object); err != nil {
+			return nil, err
+		}
+		notes := object.GetAnnotations()
+		object.SetAnnotations(nil)
+		resource := &fn.Resource{Ready: fn.Ready_READY_FALSE}
+		if notes[annotation+"ready"] == "True" {
+			resource.Ready = fn.Ready_READY_TRUE
+		}
+		if resource.Resource, err = structpb.NewStruct(object.Object); err != nil {
+			return nil, err
+		}
+		resources[notes[annotation+"composition-resource-name"]] = resource
 	}
-	resource.Resource, err = structpb.NewStruct(object.Object)
-	resources := map[string]*fn.Resource{notes[annotation+"composition-resource-name"]: resource}
-	return &fn.RunFunctionResponse{Desired: &fn.State{Resources: resources}}, err
+	return &fn.RunFunctionResponse{Desired: &fn.State{Resources: resources}}, nil
 }
 
-func render(request *fn.RunFunctionRequest) (*unstructured.Unstructured, error) {
+func render(request *fn.RunFunctionRequest) ([]byte, error) {
 	var data map[string]any
 	if err := json.Unmarshal([]byte(protojson.Format(request)), &data); err != nil {
 		return nil, err
@@ -56,11 +65,8 @@ func render(request *fn.RunFunctionRequest) (*unstructured.Unstructured, error) 
 		return nil, err
 	}
 	var text bytes.Buffer
-	if err := parsed.Execute(&text, data); err != nil {
-		return nil, err
-	}
-	object := &unstructured.Unstructured{}
-	return object, yaml.Unmarshal(text.Bytes(), object)
+	err = parsed.Execute(&text, data)
+	return text.Bytes(), err
 }
 
 func main() {

@@ -20,14 +20,13 @@ pub(super) const LABEL: &str = "kube-vip.io/multicluster";
 /// An API server that is away is asked again after this time: short, because it is the precision of what is seen.
 const RETRY: Duration = Duration::from_millis(20);
 const CALL: Duration = Duration::from_secs(5);
-/// What a test's payload is made of. Objects of other kinds are not looked at.
-const KINDS: [(&str, &str, &str, Kind); 8] = [
+/// What a test's payload is made of. Objects of other kinds are not looked at: a Service may be kept for its address.
+const KINDS: [(&str, &str, &str, Kind); 7] = [
     ("apps", "v1", "Deployment", Kind::Object),
     ("apps", "v1", "StatefulSet", Kind::Object),
     ("apps", "v1", "DaemonSet", Kind::Object),
     ("batch", "v1", "Job", Kind::Object),
     ("", "v1", "ConfigMap", Kind::Object),
-    ("", "v1", "Service", Kind::Object),
     ("apps", "v1", "ReplicaSet", Kind::Between),
     ("", "v1", "Pod", Kind::Pod),
 ];

@@ -2,6 +2,8 @@
 
 use serde_json::{Map, Value};
 
+use crate::players::GENERATE;
+
 /// Marks of the daemon on what it applies.
 const OWN: &str = "kube-vip.io/";
 /// Of the metadata, what a manifest may say.
@@ -14,6 +16,9 @@ pub(crate) fn comparable(object: &Value) -> Value {
     let mut object = object.clone();
     let Some(fields) = object.as_object_mut() else { return object };
     fields.remove("status");
+    if fields.get("metadata").is_some_and(|metadata| metadata["annotations"][GENERATE].is_string()) {
+        fields.remove("data");
+    }
     if let Some(metadata) = fields.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.retain(|key, _| SAID.contains(&key.as_str()));
         for map in ["labels", "annotations"] {

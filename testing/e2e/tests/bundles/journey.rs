@@ -10,7 +10,7 @@ use futures::future::join;
 use crate::bundle::Bundle;
 use crate::fleet::{CLUSTERS, Lab};
 use crate::look::Id;
-use crate::promise::{self, Promise, Volumes};
+use crate::promise::{self, Kept, Promise, Volumes};
 use crate::table::Row;
 
 /// There and back.
@@ -23,6 +23,7 @@ struct Journey<'a> {
     ids: BTreeSet<Id>,
     namespaces: BTreeSet<String>,
     volumes: [Volumes; 2],
+    kept: [Kept; 2],
     row: Row,
 }
 
@@ -32,7 +33,7 @@ pub(crate) async fn travel(lab: &Lab<'_>, bundle: &Bundle) -> Row {
     let bundle = lab.complete(bundle);
     let row = Row::new(&bundle.name);
     let (ids, namespaces, volumes) = (BTreeSet::new(), BTreeSet::new(), Default::default());
-    let mut journey = Journey { lab, bundle, ids, namespaces, volumes, row };
+    let mut journey = Journey { lab, bundle, ids, namespaces, volumes, kept: Default::default(), row };
     let end = journey.go().await;
     journey.row.tell(Promise::Moves, "", end);
     let once = journey.never_twice();
@@ -79,6 +80,12 @@ impl Journey<'_> {
         if self.row.is_open(Promise::Volumes) {
             let same = self.same_volumes().await;
             self.row.tell(Promise::Volumes, when, same);
+        }
+        for (cluster, kept) in CLUSTERS.iter().zip(&mut self.kept) {
+            if self.row.is_open(Promise::Kept) {
+                let same = kept.same(self.lab.client(cluster), &self.ids).await;
+                self.row.tell(Promise::Kept, when, same.with_context(|| format!("in {cluster}")));
+            }
         }
         if self.row.is_open(Promise::Quiet) {
             let quiet = self.no_second_write(cluster, when).await;

@@ -1,7 +1,7 @@
 //! Every ordinary bundle of manifests moves between two clusters and comes out of it unharmed: `testing/manifests/bundles`
 //! and two that are made here, each the payload of a fleet of its own. The lead goes there and back three times; after
-//! each move everything is as `kubectl apply --server-side` makes it, nothing runs where it was before, the volumes are
-//! the same ones, and applying it again writes nothing. It prints a table, and fails with everything that did not hold.
+//! each move everything is as `kubectl apply --server-side` makes it, nothing runs where it was before, volumes, keys and
+//! addresses are the same, and applying it again writes nothing. It prints a table, and fails with everything that did not hold.
 //!
 //! `BUNDLES=database,jobs` moves only these. It needs `kubectl`.
 

@@ -1,5 +1,5 @@
-//! Who is missing in clusters without containers: somebody who provisions volumes, and the operator of the bundle
-//! `operator`, who lives as long as a pod of his Deployment.
+//! Who is missing in clusters without containers: a provisioner of volumes and load balancers, an application that generates
+//! its key, and the operator of the bundle `operator`, which lives as long as a pod of its Deployment.
 
 use std::time::Duration;
 
@@ -19,9 +19,18 @@ const CLASS: &str = "standard";
 const FINALIZER: &str = "broker.example.org/drain";
 const OPERATOR: &str = "queue-operator";
 
-/// Lets both play in a cluster until the set is dropped.
+/// On a Secret: the key that its application generates.
+pub(crate) const GENERATE: &str = "example.org/generate";
+
+/// Lets them play in a cluster until the set is dropped.
 pub(crate) fn play(tasks: &mut JoinSet<()>, client: &Client) {
-    let (volumes, queues) = (client.clone(), client.clone());
+    let (volumes, queues, others) = (client.clone(), client.clone(), client.clone());
+    tasks.spawn(async move {
+        loop {
+            let _ = generate(&others).await;
+            tokio::time::sleep(LOOK * 2).await;
+        }
+    });
     tasks.spawn(async move {
         loop {
             // An API server that is busy is asked again.
@@ -74,7 +83,29 @@ async fn provision(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// Takes each Queue under its care, and lets go of one that is being deleted.
+/// Gives each load balancer an address and each marked Secret its key. Both differ once the object is recreated.
+async fn generate(client: &Client) -> Result<()> {
+    let params = PatchParams { field_manager: Some("generator".to_owned()), ..PatchParams::default() };
+    for kind in ["Service", "Secret"] {
+        for (id, object) in look::list(client, &Kind::new("v1", kind), "").await? {
+            let (api, uid) = (look::api(client, &id.kind, &id.namespace), &object["metadata"]["uid"]);
+            if object["spec"]["type"] == "LoadBalancer"
+                && object["status"]["loadBalancer"]["ingress"].is_null()
+            {
+                let status = json!({"status": {"loadBalancer": {"ingress": [{"hostname": uid}]}}});
+                api.patch_status(&id.name, &params, &Patch::Merge(status)).await?;
+            }
+            if let Some(key) =
+                object["metadata"]["annotations"][GENERATE].as_str().filter(|_| object["data"].is_null())
+            {
+                api.patch(&id.name, &params, &Patch::Merge(json!({"stringData": {key: uid}}))).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Gives each Queue a finalizer and a PVC that it owns, and releases one that is being deleted.
 async fn operate(client: &Client) -> Result<()> {
     let queues = look::list(client, &Kind::new("broker.example.org/v1", "Queue"), "").await?;
     if queues.is_empty() || !operator_runs(client).await? {
@@ -85,6 +116,13 @@ async fn operate(client: &Client) -> Result<()> {
         let finalizers: &[Value] = metadata["finalizers"].as_array().map_or(&[], Vec::as_slice);
         let (held, going) =
             (finalizers.contains(&json!(FINALIZER)), metadata["deletionTimestamp"].is_string());
+        if !going {
+            let owner = json!({"apiVersion": id.kind.api_version, "kind": "Queue", "name": id.name, "uid": metadata["uid"], "controller": true});
+            let pvc = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": id.name, "ownerReferences": [owner]},
+                "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});
+            let pvcs = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &id.namespace);
+            pvcs.patch(&id.name, &PatchParams::apply(OPERATOR), &Patch::Apply(pvc)).await?;
+        }
         if held != going {
             continue;
         }

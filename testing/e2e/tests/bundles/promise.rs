@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::comparable::{comparable, difference};
 use crate::fleet::Lab;
 use crate::look::{self, Id, Kind, Objects};
+use crate::players::GENERATE;
 
 /// Until controllers have done their part on both sides: an autoscaler looks every 15 s.
 const SETTLED: Duration = Duration::from_secs(60);
@@ -30,6 +31,8 @@ pub(crate) enum Promise {
     Gone,
     /// Claims and volumes are those of before, in both clusters.
     Volumes,
+    /// Generated keys and assigned addresses are those of before, in both clusters.
+    Kept,
     /// Applying it again writes nothing.
     Quiet,
     /// No object was in two clusters at once.
@@ -37,11 +40,12 @@ pub(crate) enum Promise {
 }
 
 impl Promise {
-    pub(crate) const ALL: [(Self, &str); 6] = [
+    pub(crate) const ALL: [(Self, &str); 7] = [
         (Self::Moves, "moves"),
         (Self::Same, "as kubectl makes it"),
         (Self::Gone, "nothing left behind"),
         (Self::Volumes, "same volumes"),
+        (Self::Kept, "same keys, addresses"),
         (Self::Quiet, "no second write"),
         (Self::Once, "never twice"),
     ];
@@ -97,13 +101,53 @@ pub(crate) async fn gone(client: &Client, ids: &BTreeSet<Id>, namespaces: &BTree
     }
     let is_kept = |object: &Value| object["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep";
     for (id, object) in look::objects(client, ids).await? {
-        if !DATA.contains(&id.kind.kind.as_str()) && !is_kept(&object) && !left.contains(&id) {
+        if !DATA.contains(&id.kind.kind.as_str())
+            && !is_kept(&object)
+            && generated(&object).is_none()
+            && !left.contains(&id)
+        {
             left.push(id);
         }
     }
     let left: Vec<String> = left.iter().map(Id::to_string).collect();
     ensure!(left.is_empty(), "still there: {}", some(&left));
     Ok(())
+}
+
+/// An object's generated key or assigned address, which is null until it has one. `None`: it gets neither.
+fn generated(object: &Value) -> Option<&Value> {
+    if object["spec"]["type"] == "LoadBalancer" && object["spec"]["loadBalancerIP"].is_null() {
+        return Some(&object["status"]["loadBalancer"]["ingress"]);
+    }
+    Some(&object["data"][object["metadata"]["annotations"][GENERATE].as_str()?])
+}
+
+/// The keys and addresses of a bundle in one cluster, as they were first seen.
+#[derive(Debug, Default)]
+pub(crate) struct Kept(BTreeMap<Id, Value>);
+
+impl Kept {
+    pub(crate) async fn same(&mut self, client: &Client, ids: &BTreeSet<Id>) -> Result<()> {
+        let ids =
+            ids.iter().filter(|id| matches!(id.kind.kind.as_str(), "Secret" | "Service")).cloned().collect();
+        let deadline = Instant::now() + SETTLED;
+        loop {
+            let objects = look::objects(client, &ids).await?;
+            let found: BTreeMap<_, _> = objects
+                .iter()
+                .filter_map(|(id, object)| Some((id.clone(), generated(object)?.clone())))
+                .collect();
+            for (id, before) in &self.0 {
+                ensure!(found.get(id) == Some(before), "{id} had {before}, and has {:?}", found.get(id));
+            }
+            if !found.values().any(Value::is_null) {
+                self.0 = found;
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "no key or address came: {found:?}");
+            tokio::time::sleep(LOOK).await;
+        }
+    }
 }
 
 /// The claims and volumes of a bundle in one cluster, by the uid that each had when it was first seen.

@@ -6,6 +6,7 @@ mod report;
 use std::time::{Duration, Instant};
 
 use flagship_k8s_api::{BY_RANK_ANNOTATION, Command, MemberNameText, MultiClusterStatus, OrderKind};
+use flagship_payload::MoveEffects;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use self::plan::Plan;
@@ -15,13 +16,17 @@ use super::scene::{ANSWER_TIMEOUT, Found, POLL, Scene, order};
 use super::switchover::{follow, fresh};
 use crate::args::CheckOutput;
 use crate::exit::{Exit, Stop};
+use crate::hints::as_text;
 use crate::hints::quoted;
+use crate::operator::effects::{effects, lost_volumes};
 use crate::out::{captured, print, regardless};
 
 /// Between two requests for the lead. Each one that is refused goes into the leader's history.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
 /// Between two looks at the payload while it is held at the target.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// Kubernetes retries binding a PVC every 15 s.
+const REBIND: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(args: &DrillArgs) -> Result<Exit, Stop> {
     let mut report = Report { dry_run: args.dry_run, restored: true, ..Report::default() };
@@ -46,6 +51,8 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
         print("Nothing was changed\n")?;
         return Ok(Exit::Success);
     }
+    // The plan has said so if they cannot be read.
+    let before = effects(plan.home).await.unwrap_or_default();
     let mut interrupts = Interrupts::catch()?;
     // A terminal that closes may say so twice, so this one never gives the way back up.
     let mut hangup = catch(SignalKind::hangup())?;
@@ -69,6 +76,10 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
     let back = interrupts.or(regardless(Box::pin(plan.come_back(report)))).await;
     report.restored = back.is_ok();
     let restored = format!("{} leads again, and its payload is ready", plan.home.name);
+    let there = match (there, &back) {
+        (Ok(()), Ok(())) => interrupts.or(plan.verify_volumes(&before)).await,
+        (there, _) => there,
+    };
     match (there, back) {
         (Ok(()), Ok(())) => print(&format!("The drill passed: {restored}\n")).map(|()| Exit::Success),
         (Err(why), Ok(())) => Err(Stop::failure(format!("the drill failed: {why}\n{restored}"))),
@@ -109,6 +120,22 @@ impl Plan<'_> {
     async fn go_there(&self, began: Instant, report: &mut Report) -> Result<(), Stop> {
         report.moves.push(self.measure(self.home, self.target, began).await?);
         self.hold().await
+    }
+
+    /// An operator may delete a PVC in a way that no check foresees. A retained volume takes a moment to be bound again.
+    async fn verify_volumes(&self, before: &MoveEffects) -> Result<(), Stop> {
+        let (name, since) = (&self.home.name, Instant::now());
+        loop {
+            let why = match lost_volumes(self.home, before).await {
+                Ok(lost) if lost.is_empty() => return Ok(()),
+                Ok(lost) => format!("{name} no longer has the volume of {}", as_text(&lost.join(", "))),
+                Err(error) => format!("cannot verify the volumes of {name}: {error}"),
+            };
+            if since.elapsed() >= REBIND.min(self.args.timeout) {
+                return Err(Stop::failure(why));
+            }
+            tokio::time::sleep(LOOK_AGAIN).await;
+        }
     }
 
     /// Watches all along: a payload that fails must neither stay down for the rest of the time nor pass by recovering.

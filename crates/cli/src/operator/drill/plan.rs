@@ -11,8 +11,9 @@ use crate::exit::{Exit, Stop};
 use crate::hints::as_text;
 use crate::manifests;
 use crate::operator::args::DrillArgs;
+use crate::operator::effects::tell_what_stays;
 use crate::operator::scene::{Found, Scene, order};
-use crate::operator::switchover::{other_settings, print_warnings, tell_what_stays};
+use crate::operator::switchover::{other_settings, print_warnings};
 use crate::outlook::{Outlook, outlook};
 
 pub(super) struct Plan<'a> {

@@ -13,7 +13,7 @@ use crate::client::cluster::{Cluster, concurrently};
 use crate::inventory::entries::{Entry, Inventory};
 use crate::model::error::ApiError;
 use crate::model::object::ObjectId;
-use crate::model::pod_template::pod_template;
+use crate::model::pod_template::configs_of;
 
 pub use pod_reason::PodReason;
 pub use workload::{Availability, Workload};
@@ -105,28 +105,6 @@ async fn fetch_one(cluster: &Cluster, id: &ObjectId, entry: &Entry) -> Result<(O
         _ => live,
     };
     Ok((id.clone(), cached))
-}
-
-/// The ConfigMaps and Secrets that a workload's pods use, optional ones included.
-fn configs_of(id: &ObjectId, live: &Value) -> BTreeSet<ObjectId> {
-    let mut configs = BTreeSet::new();
-    let mut unread = Vec::from_iter(pod_template(id, live).map(|template| &template["spec"]));
-    while let Some(value) = unread.pop() {
-        unread.extend(each(value));
-        for (key, field) in value.as_object().into_iter().flatten() {
-            let kind = match key.as_str() {
-                "configMap" | "configMapRef" | "configMapKeyRef" => "ConfigMap",
-                "secret" | "secretRef" | "secretKeyRef" => "Secret",
-                _ => {
-                    unread.push(field);
-                    continue;
-                }
-            };
-            let name = field["name"].as_str().or(field["secretName"].as_str()).unwrap_or_default().into();
-            configs.insert(ObjectId { group: String::new(), kind: kind.into(), name, ..id.clone() });
-        }
-    }
-    configs
 }
 
 fn each(list: &Value) -> impl Iterator<Item = &Value> {

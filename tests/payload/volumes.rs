@@ -1,0 +1,185 @@
+//! The volumes that operators create for custom resources. The tests play the operators.
+
+use std::time::Duration;
+
+use flagship_payload::{PodGrace, Severity, VolumeAccess};
+use k8s_openapi::api::core::v1::PersistentVolume;
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
+use serde_json::{Value, json};
+
+use crate::bench::{Bench, Open, definition, owned_by, until};
+
+const GROUP: &str = "data.example.org/v1";
+const PVC: &str = "PersistentVolumeClaim";
+
+async fn bench(client: &kube::Client, namespace: &str) -> Bench {
+    let kinds = definition("data.example.org", "Store") + &definition("data.example.org", "Shard");
+    Bench::new(client, "pt-store-kinds")
+        .await
+        .run(&(kinds + &definition("helm.toolkit.fluxcd.io", "HelmRelease")), 1)
+        .await;
+    Bench::new(client, namespace).await
+}
+
+fn pvc(metadata: Value) -> Value {
+    let spec = json!({"storageClassName": "", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let mut pvc = json!({"apiVersion": "v1", "kind": PVC, "spec": spec});
+    pvc["metadata"] = metadata;
+    pvc
+}
+
+/// Creates a PVC, and waits until it is bound to the volume NAMESPACE-NAME, which is created too unless it exists.
+async fn bound(bench: &Bench, manager: &str, metadata: Value) -> DynamicObject {
+    let (namespace, name) = (&bench.owner.namespace, metadata["name"].as_str().unwrap().to_owned());
+    let volumes: Api<PersistentVolume> = Api::all(bench.client.clone());
+    let volume = json!({"metadata": {"name": format!("{namespace}-{name}")}, "spec": {
+        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "persistentVolumeReclaimPolicy": "Delete",
+        "csi": {"driver": "example.org", "volumeHandle": name}, "claimRef": {"namespace": namespace, "name": name}}});
+    drop(volumes.create(&PostParams::default(), &serde_json::from_value(volume).unwrap()).await);
+    bench.write_as(manager, pvc(metadata)).await;
+    let api = bench.objects("v1", PVC);
+    until("it is bound", async || api.get(&name).await.unwrap().data["status"]["phase"] == "Bound").await;
+    api.get(&name).await.unwrap()
+}
+
+async fn restore(bench: &Bench) {
+    let restore = async || bench.cluster.restore_volumes(&bench.owner, &Open::new(1), &bench.tracker).await;
+    until("the volumes are restored", async || restore().await == Ok(false)).await;
+}
+
+pub(crate) async fn pvcs_at_any_depth_survive_both_stops_and_find_their_owner_again(client: &kube::Client) {
+    let bench = bench(client, "pt-depth").await;
+    let yaml = "{apiVersion: data.example.org/v1, kind: Store, metadata: {name: db}}";
+    let (stores, pvcs) = (bench.objects(GROUP, "Store"), bench.objects("v1", PVC));
+    let live = async |name: &str| pvcs.get_opt(name).await.unwrap().map(|pvc| pvc.metadata);
+    let mut uids = Vec::new();
+    for is_urgent in [false, true] {
+        bench.run(yaml, 1).await;
+        let store = stores.get("db").await.unwrap();
+        let shard = json!({"apiVersion": GROUP, "kind": "Shard", "metadata": {"name": "a", "ownerReferences": owned_by(&store)}});
+        let shard = bench.write_as("operator", shard).await;
+        let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet",
+            "metadata": {"name": "set", "ownerReferences": owned_by(&shard)},
+            "spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}, "selector": {"matchLabels": {"a": "b"}},
+                "template": {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "db", "image": "db:1"}]}},
+                "volumeClaimTemplates": [pvc(json!({"name": "data"}))]}});
+        bench.write_as("operator", set).await;
+        let own = |name: &str, owner: &DynamicObject| {
+            pvc(json!({"name": name, "ownerReferences": owned_by(owner)}))
+        };
+        if is_urgent {
+            restore(&bench).await;
+            for (name, owner) in [("direct", &store), ("nested", &shard)] {
+                assert_eq!(json!(live(name).await.unwrap().owner_references), owned_by(owner), "{name}");
+            }
+        } else {
+            bench.write_as("operator", own("direct", &store)).await;
+            bench.write_as("operator", own("nested", &shard)).await;
+        }
+        let mut cache = own("cache", &store);
+        cache["metadata"]["annotations"] = json!({"kube-vip.io/deletion": "delete"});
+        bench.write_as("operator", cache).await;
+        let is_owned = async || live("data-set-0").await.is_some_and(|pvc| pvc.owner_references.is_some());
+        until("the StatefulSet owns its PVC", is_owned).await;
+        if is_urgent {
+            let pods = PodGrace::within(Duration::from_secs(10), None);
+            bench.cluster.halt(&bench.owner, &Open::new(1), pods, &bench.tracker).await.unwrap();
+        }
+        bench.delete_all().await.unwrap();
+        until("the garbage collector has done its work", async || {
+            let sets = bench.objects("apps/v1", "StatefulSet").list(&ListParams::default()).await.unwrap();
+            sets.items.is_empty() && live("cache").await.is_none()
+        })
+        .await;
+        assert_eq!(bench.names(PVC).await, ["data-set-0", "direct", "nested"]);
+        uids.push(
+            pvcs.list(&ListParams::default())
+                .await
+                .unwrap()
+                .into_iter()
+                .map(|pvc| pvc.metadata.uid)
+                .collect::<Vec<_>>(),
+        );
+    }
+    assert_eq!(uids[0], uids[1]);
+    bench.run(yaml, 1).await;
+    for pvc in pvcs.list(&ListParams::default()).await.unwrap() {
+        assert_eq!(pvc.metadata.owner_references, None, "some operators adopt only a PVC without owners");
+    }
+}
+
+pub(crate) async fn a_volume_whose_pvc_is_deleted_is_bound_again(client: &kube::Client) {
+    let bench = bench(client, "pt-rebind").await;
+    let yaml = "{apiVersion: data.example.org/v1, kind: Store, metadata: {name: db, finalizers: [data.example.org/wipe]}}";
+    let metadata = || json!({"name": "data", "labels": {"data.example.org/store": "db"}});
+    let volumes: Api<PersistentVolume> = Api::all(client.clone());
+    let policy = async |name: &str| {
+        volumes.get(name).await.unwrap().spec.unwrap().persistent_volume_reclaim_policy.unwrap()
+    };
+    bench.run(yaml, 1).await;
+    bound(&bench, "operator", metadata()).await;
+    bound(&bench, "kubectl-create", json!({"name": "stranger"})).await;
+    let operator = async {
+        let stores = bench.objects(GROUP, "Store");
+        until("it is being deleted", async || {
+            stores.get("db").await.unwrap().metadata.deletion_timestamp.is_some()
+        })
+        .await;
+        assert_eq!(
+            (policy("pt-rebind-data").await, policy("pt-rebind-stranger").await),
+            ("Retain".into(), "Delete".into())
+        );
+        bench.objects("v1", PVC).delete("data", &DeleteParams::default()).await.unwrap();
+        until("the PVC is gone", async || bench.objects("v1", PVC).get_opt("data").await.unwrap().is_none())
+            .await;
+        let done =
+            json!({"apiVersion": GROUP, "kind": "Store", "metadata": {"name": "db", "finalizers": null}});
+        bench.write_as("operator", done).await;
+    };
+    tokio::join!(bench.delete_all(), operator).0.unwrap();
+    bench.run(yaml, 2).await;
+    assert_eq!(bound(&bench, "operator", metadata()).await.data["spec"]["volumeName"], "pt-rebind-data");
+    restore(&bench).await;
+    assert_eq!(policy("pt-rebind-data").await, "Delete");
+}
+
+pub(crate) async fn a_loss_that_cannot_be_prevented_is_an_obstacle(client: &kube::Client) {
+    let bench = bench(client, "pt-loss").await;
+    let yaml = "
+{apiVersion: helm.toolkit.fluxcd.io/v1, kind: HelmRelease, metadata: {name: chart}}
+---
+{apiVersion: data.example.org/v1, kind: Store, metadata: {name: db}}";
+    bench.run(yaml, 1).await;
+    let labels =
+        json!({"helm.toolkit.fluxcd.io/name": "chart", "helm.toolkit.fluxcd.io/namespace": "pt-loss"});
+    let keep = json!({"helm.sh/resource-policy": "keep"});
+    bound(&bench, "helm-controller", json!({"name": "kept", "labels": labels, "annotations": keep})).await;
+    bound(&bench, "helm-controller", json!({"name": "unmarked", "labels": labels})).await;
+    // An uninstall does not look at the live object.
+    bench
+        .write_as(
+            "kubectl-annotate",
+            json!({"apiVersion": "v1", "kind": PVC, "metadata": {"name": "unmarked", "annotations": keep}}),
+        )
+        .await;
+    let owners = owned_by(&bench.objects(GROUP, "Store").get("db").await.unwrap());
+    bound(&bench, "operator", json!({"name": "db-x7k2p", "generateName": "db-", "ownerReferences": owners}))
+        .await;
+    bound(&bench, "operator", json!({"name": "db-1", "ownerReferences": owners})).await;
+
+    let inventory = bench.tracker.borrow().inventory.clone();
+    let refused = |found: Vec<flagship_payload::Obstacle>| -> Vec<String> {
+        assert!(found.iter().all(|one| one.severity == Severity::Fatal), "{found:?}");
+        found.iter().map(|one| one.cause.split(' ').nth(1).unwrap().to_owned()).collect()
+    };
+    let confined =
+        bench.cluster.volumes_at_risk(&bench.owner, &inventory, VolumeAccess::MayRetain(false)).await;
+    assert_eq!(refused(confined.unwrap()), ["pt-loss/db-x7k2p", "pt-loss/unmarked"]);
+    let found = bench.cluster.preflight_stop(&bench.owner, None, &inventory).await;
+    assert_eq!(refused(found.unwrap()), ["pt-loss/db-x7k2p"]);
+    let named = bench.cluster.claims_at_risk(inventory.ids()).await;
+    assert_eq!(
+        named.iter().map(|(pvc, parent)| (pvc.as_str(), parent.name.as_str())).collect::<Vec<_>>(),
+        [("unmarked", "chart")]
+    );
+}
