@@ -54,6 +54,7 @@ fn payloads_on_a_real_control_plane() {
         case!(operators::a_young_kind_is_deleted_at_once);
         case!(operators::a_planned_stop_ends_labelled_pods_and_those_that_outlive_their_resource);
         case!(volumes::pvcs_at_any_depth_survive_both_stops_and_find_their_owner_again);
+        case!(volumes::pvcs_below_unreadable_cluster_scoped_and_owning_parents_are_protected);
         case!(volumes::a_volume_whose_pvc_is_deleted_is_bound_again);
         case!(volumes::a_loss_that_cannot_be_prevented_is_an_obstacle);
         case!(kept::keys_that_others_wrote_are_kept);

@@ -1,13 +1,18 @@
 //! The volumes that operators create for custom resources. The tests play the operators.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flagship_payload::{PodGrace, Severity, VolumeAccess};
+use flagship_payload::{
+    CALL_TIMEOUT, Cluster, DeleteError, PodGrace, Progress, Severity, Tracker, VolumeAccess,
+};
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
+use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, Open, definition, owned_by, until};
+use crate::bench::{Bench, Open, TIMEOUT, definition, owned_by, until};
 
 const GROUP: &str = "data.example.org/v1";
 const PVC: &str = "PersistentVolumeClaim";
@@ -182,4 +187,103 @@ pub(crate) async fn a_loss_that_cannot_be_prevented_is_an_obstacle(client: &kube
         named.iter().map(|(pvc, parent)| (pvc.as_str(), parent.name.as_str())).collect::<Vec<_>>(),
         [("unmarked", "chart")]
     );
+}
+
+/// The identity has permissions in one namespace only, none for Shards, and at first may not patch PVCs.
+pub(crate) async fn pvcs_below_unreadable_cluster_scoped_and_owning_parents_are_protected(
+    client: &kube::Client,
+) {
+    let admin = bench(client, "pt-hidden").await;
+    let kinds = definition("kustomize.toolkit.fluxcd.io", "Kustomization")
+        + &definition("kro.run", "App")
+        + &definition("data.example.org", "Pool").replace("Namespaced", "Cluster");
+    Bench::new(client, "pt-hidden-kinds").await.run(&kinds, 1).await;
+    let allow = async |pvc_verbs: &[&str]| {
+        let rules = json!([
+            {"apiGroups": ["kustomize.toolkit.fluxcd.io", "kro.run", "apps", "batch"], "resources": ["*"], "verbs": ["*"]},
+            {"apiGroups": [""], "resources": ["pods", "replicationcontrollers", "namespaces"], "verbs": ["get", "list"]},
+            {"apiGroups": [""], "resources": ["persistentvolumeclaims"], "verbs": pvc_verbs}]);
+        let rbac = |kind: &str| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": {"name": "daemon"}});
+        let (mut role, mut binding) = (rbac("Role"), rbac("RoleBinding"));
+        role["rules"] = rules;
+        binding["roleRef"] =
+            json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "daemon"});
+        binding["subjects"] = json!([{"kind": "User", "name": "confined"}]);
+        admin.write_as("test", role).await;
+        admin.write_as("test", binding).await;
+    };
+    allow(&["get", "list"]).await;
+    let listed =
+        ["pt-hidden_a_data.example.org_Shard", "_hidden_data.example.org_Pool"].map(|id| json!({"id": id}));
+    let flux = json!({"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": {"name": "app"},
+        "status": {"inventory": {"entries": listed}}});
+    admin
+        .run(&format!("---\n{flux}\n---\n{{apiVersion: kro.run/v1, kind: App, metadata: {{name: app}}}}"), 1)
+        .await;
+    let shard = admin
+        .write_as("flux", json!({"apiVersion": GROUP, "kind": "Shard", "metadata": {"name": "a"}}))
+        .await;
+    let pools = Api::<DynamicObject>::all_with(
+        client.clone(),
+        &ApiResource::from_gvk(&GroupVersionKind::gvk("data.example.org", "v1", "Pool")),
+    );
+    let pool =
+        serde_json::from_value(json!({"apiVersion": GROUP, "kind": "Pool", "metadata": {"name": "hidden"}}))
+            .unwrap();
+    let pool = pools.create(&PostParams::default(), &pool).await.unwrap();
+    let app = admin.objects("kro.run/v1", "App").get("app").await.unwrap();
+    let part_of = "applyset.kubernetes.io/part-of";
+    admin.write_as("operator", pvc(json!({"name": "one", "ownerReferences": owned_by(&shard)}))).await;
+    admin.write_as("operator", pvc(json!({"name": "two", "ownerReferences": owned_by(&pool)}))).await;
+    let labels = json!({"kro.run/instance-id": app.metadata.uid, part_of: "set"});
+    admin
+        .write_as("kro", pvc(json!({"name": "three", "labels": labels, "ownerReferences": owned_by(&app)})))
+        .await;
+
+    let inner = client.clone();
+    let confined = tower::service_fn(move |mut request: http::Request<kube::client::Body>| {
+        request.headers_mut().insert("impersonate-user", "confined".parse().unwrap());
+        let inner = inner.clone();
+        async move { inner.send(request).await }
+    });
+    let cluster = Cluster::new(kube::Client::new(confined, "pt-hidden"), CALL_TIMEOUT, Arc::new(()));
+    let (owner, inventory) = (&admin.owner, admin.tracker.borrow().inventory.clone());
+    let fatal = async || {
+        let found = cluster.volumes_at_risk(owner, &inventory, VolumeAccess::DryRun).await.unwrap();
+        found.iter().filter(|one| one.severity == Severity::Fatal).count()
+    };
+    until("all three are obstacles", async || fatal().await == 3).await;
+    cluster.delete_all(owner, &Open::new(1), TIMEOUT, &admin.tracker).await.unwrap_err();
+    assert_eq!(admin.tracker.borrow().inventory, inventory, "nothing is deleted");
+
+    let (app, _) = inventory.iter().find(|(id, _)| id.kind == "Kustomization").unwrap();
+    let mut alone = Progress::default();
+    alone.inventory.insert(app.clone(), inventory.get(app).unwrap().clone());
+    // Once the loss is accepted the stop goes on, here as far as its permits last.
+    let accepting = cluster.clone().accepting_volume_loss(true);
+    let denied = Open::new(1);
+    denied.left.store(2, Ordering::SeqCst);
+    let stopped = accepting.delete_all(owner, &denied, TIMEOUT, &Tracker::new(alone)).await;
+    assert!(
+        matches!(stopped, Err(DeleteError::Denied(_))),
+        "after two refused patches comes the delete: {stopped:?}"
+    );
+
+    allow(&["get", "list", "patch"]).await;
+    until("they can be protected", async || fatal().await == 0).await;
+    admin.write_as("kro", json!({"apiVersion": "kro.run/v1", "kind": "App", "metadata": {"name": "app", "finalizers": ["kro.run/finalizer"]}})).await;
+    let pods = PodGrace::within(Duration::from_secs(10), None);
+    until("the parents are deleted", async || {
+        cluster.halt(owner, &Open::new(1), pods, &admin.tracker).await.unwrap();
+        admin.objects("kro.run/v1", "App").get("app").await.unwrap().metadata.deletion_timestamp.is_some()
+    })
+    .await;
+    for pvc in admin.objects("v1", PVC).list(&ListParams::default()).await.unwrap() {
+        let metadata = json!(pvc.metadata);
+        assert!(
+            metadata["ownerReferences"].as_array().unwrap().iter().any(|one| one["kind"] == "Namespace"),
+            "{metadata}"
+        );
+        assert_ne!(metadata["labels"][part_of], "set");
+    }
 }

@@ -102,10 +102,10 @@ install_local_argo() {
     spec: {sourceRepos: ["*"], destinations: [{namespace: "*", server: "*"}]}}' | k "$1" create -f -
   mkdir "tmp-$1"
   start_in "$1" redis redis-server --bind 127.0.0.1 --save ''
-  start_local "$1" repo repo-server
+  start_local "$1" repo repo-server --port 8091
 } >/dev/null
 
-start_local_controller() { start_local "$1" argo application-controller --repo-server 127.0.0.1:8081; }
+start_local_controller() { start_local "$1" argo application-controller --repo-server 127.0.0.1:8091; }
 
 # start_local CLUSTER NAME SERVER [FLAGS…]
 start_local() {

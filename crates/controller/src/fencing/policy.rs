@@ -1,6 +1,8 @@
 //! What the API server is told to refuse, as objects. Pure.
 
-use flagship_k8s_api::{FENCING_MARK, MULTICLUSTER_LABEL, TERM_ANNOTATION, lease_name, owner_label};
+use flagship_k8s_api::{
+    APPLIED_ANNOTATION, FENCING_MARK, MULTICLUSTER_LABEL, TERM_ANNOTATION, lease_name, owner_label,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};
 
@@ -49,6 +51,19 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
         "has(object.metadata.annotations) && '{TERM_ANNOTATION}' in object.metadata.annotations \
          ? int(object.metadata.annotations['{TERM_ANNOTATION}']) : 0"
     );
+    // A stop patches the volumes that it protects, and leaves what was applied to them as it is.
+    let applied = |object: &str| {
+        format!(
+            "(has({object}.metadata.annotations) && '{APPLIED_ANNOTATION}' in {object}.metadata.annotations \
+             ? {object}.metadata.annotations['{APPLIED_ANNOTATION}'] : '')"
+        )
+    };
+    let protects = format!(
+        "request.operation == 'UPDATE' && request.resource.resource in ['persistentvolumeclaims', 'persistentvolumes'] \
+         && {} == {}",
+        applied("object"),
+        applied("oldObject")
+    );
     let spec = json!({
         // If the API server cannot evaluate the policy, it refuses the write.
         "failurePolicy": "Fail",
@@ -59,6 +74,7 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
             // Empty outside of a cluster: then only the term can be judged.
             {"name": "pod", "expression": pod},
             {"name": "term", "expression": term},
+            {"name": "protects", "expression": protects},
             {"name": "held", "expression": "has(params.status) && has(params.status.heldTerm) ? params.status.heldTerm : 0"},
             {"name": "stopping", "expression": "has(params.status) && has(params.status.stopping)"},
         ],
@@ -74,7 +90,7 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
             },
             {
                 // Deleting needs no lead: it is what follows when there is none.
-                "expression": "request.operation == 'DELETE' || (variables.held > 0 && !variables.stopping \
+                "expression": "request.operation == 'DELETE' || variables.protects || (variables.held > 0 && !variables.stopping \
                                && variables.term >= variables.held)",
                 "messageExpression": format!(
                     "'{FENCING_MARK} {which} ' + (variables.held == 0 ? 'does not lead' : variables.stopping ? \

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use flagship_k8s_api::{Destination, MultiCluster, MultiClusterStatus};
 use flagship_node::NodeEvent;
-use flagship_payload::{ApiError, Cluster, Endings, Inventory};
+use flagship_payload::{ApiError, Check, Cluster, Endings, IGNORE_PREFLIGHT_ANNOTATION, Inventory};
 use flagship_types::{Instant as BootInstant, Term};
 use jiff::Timestamp;
-use kube::Api;
+use kube::{Api, ResourceExt as _};
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -331,7 +331,9 @@ impl Session {
 
     /// The connection to there.
     pub(crate) fn payload_cluster(&self) -> Cluster {
-        self.connections.to(&self.destination(), &self.context, &self.identity.namespace)
+        let ignored = self.object.borrow().annotations().get(IGNORE_PREFLIGHT_ANNOTATION).cloned();
+        let cluster = self.connections.to(&self.destination(), &self.context, &self.identity.namespace);
+        cluster.accepting_volume_loss(ignored.is_some_and(|ignored| Check::Volumes.is_in(&ignored)))
     }
 
     /// What is in the cluster: what the status says, and what carries the label, with the newest term on it. While the

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flagship_node::{Command, ElectionInput, ResignReason};
-use flagship_payload::{Cluster, DeleteError, ObjectId, Owner, PodGrace, Progress, Stuck, Tracker};
+use flagship_payload::{Check, Cluster, DeleteError, ObjectId, Owner, PodGrace, Progress, Stuck, Tracker};
 use flagship_types::{Term, format_duration};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -217,11 +217,13 @@ impl Steps {
         target: &Target,
         pods: Option<PodGrace>,
     ) -> Result<(), DeleteError> {
+        let accepted = Check::Volumes.is_in(&self.checks.ignored.borrow());
+        let cluster = self.cluster.clone().accepting_volume_loss(accepted);
         if let Some(pods) = pods {
-            self.cluster.halt(&self.owner, permits, pods, &self.tracker).await?;
+            cluster.halt(&self.owner, permits, pods, &self.tracker).await?;
         }
         let timeout = target.settings.apply.timeout;
-        self.cluster.delete_all(&self.owner, permits, timeout, &self.tracker).await.map(|_| ())
+        cluster.delete_all(&self.owner, permits, timeout, &self.tracker).await.map(|_| ())
     }
 
     fn stuck(&self, object: &str, waited: Duration) {

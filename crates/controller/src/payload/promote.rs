@@ -22,8 +22,6 @@ use crate::payload::upkeep::Upkeep;
 
 /// How long one try waits for what left the payload to be gone. What stays in it is looked after in between.
 const PRUNE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often pruning is retried for configuration that running pods still need.
-const PRUNE_AGAIN: Duration = Duration::from_secs(15);
 /// How often a payload that is left alone is looked at.
 const SUSPENDED_LOOK: Duration = Duration::from_secs(5);
 
@@ -76,7 +74,10 @@ impl Steps {
             Ok((plan, None)) => {
                 let is_deferred = run.target.settings.apply.prune
                     && !self.tracker.borrow().inventory.not_in(&plan).is_empty();
-                self.keep(&plan, run, upkeep, is_deferred.then(|| Instant::now() + PRUNE_AGAIN)).await;
+                let pause = upkeep
+                    .as_mut()
+                    .map_or(Upkeep::PRUNE_PAUSE.start, |upkeep| upkeep.prune_pause(is_deferred));
+                self.keep(&plan, run, upkeep, is_deferred.then(|| Instant::now() + pause)).await;
             }
             Ok((plan, Some(rest))) => {
                 let again = Instant::now() + self.told_rest(&rest, run.target);

@@ -1,6 +1,7 @@
 //! A payload that runs is watched and kept as it was applied: each object for itself, as it changes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use flagship_k8s_api::ObjectState;
@@ -35,9 +36,20 @@ pub(crate) struct Upkeep {
     /// The last write back did not succeed.
     failed: bool,
     volumes: VolumeCare,
+    prune_pause: Duration,
 }
 
 impl Upkeep {
+    /// Between two attempts to prune configuration that running pods need: some never stop needing it.
+    pub(crate) const PRUNE_PAUSE: Range<Duration> = Duration::from_secs(15)..Duration::from_secs(600);
+
+    /// The next such pause.
+    pub(crate) fn prune_pause(&mut self, is_deferred: bool) -> Duration {
+        let Range { start, end } = Self::PRUNE_PAUSE;
+        let next = if is_deferred { (self.prune_pause * 2).min(end) } else { start };
+        std::mem::replace(&mut self.prune_pause, next)
+    }
+
     fn begin(steps: &Steps, plan: &Plan, run: Run<'_>) -> Self {
         let (home, namespace) = (&steps.context.client, &plan.owner().namespace);
         Self {
@@ -47,6 +59,7 @@ impl Upkeep {
             changed: BTreeMap::new(),
             failed: false,
             volumes: VolumeCare::default(),
+            prune_pause: Self::PRUNE_PAUSE.start,
         }
     }
 

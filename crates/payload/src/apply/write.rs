@@ -11,9 +11,10 @@ use crate::apply::check::{Action, Checked, Verdict, refusal};
 use crate::client::cluster::{Cluster, concurrently};
 use crate::client::permits::Permits;
 use crate::delete::deletion::Deletion;
+use crate::delete::volumes::release::Pending;
 use crate::inventory::entries::Entry;
 use crate::inventory::progress::Tracker;
-use crate::model::error::{ApplyError, DeleteError, Failure, Failures, ObjectError, Stuck};
+use crate::model::error::{ApplyError, DeleteError, Failure, Failures, ObjectError};
 use crate::model::observer::Outcome;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
@@ -103,18 +104,19 @@ impl Cluster {
                 object.id.is_custom_resource() && matches!(verdict.action, Action::Create | Action::Later)
             };
             if work.iter().any(|(object, verdict)| is_new_resource(object, verdict)) {
-                match self.prepare_volumes(job).await {
-                    Ok(()) => {}
-                    Err(DeleteError::Denied(denied)) => return Err(denied.into()),
-                    // An operator would provision an empty volume in place of the retained one.
-                    Err(error) => {
-                        let error = ObjectError::NotYet { why: error.to_string() };
-                        let held = work.extract_if(.., |(object, verdict)| is_new_resource(object, verdict));
-                        failures.extend(
-                            held.map(|(object, _)| Failure { id: object.id.clone(), error: error.clone() }),
-                        );
-                    }
+                let pending = self.release_volumes(job).await;
+                if let Err(DeleteError::Denied(denied)) = pending {
+                    return Err(denied.into());
                 }
+                work.retain(|(object, verdict)| {
+                    let Some(error) =
+                        volume_in_the_way(&pending, object).filter(|_| is_new_resource(object, verdict))
+                    else {
+                        return true;
+                    };
+                    failures.push(Failure { id: object.id.clone(), error });
+                    false
+                });
             }
             let writes: Vec<_> = work
                 .into_iter()
@@ -199,24 +201,23 @@ impl Cluster {
         if verdict.action == Action::Create && job.is_ending(object) {
             verdict.action = Action::Recreate;
         }
-        // The resource that was in the way may have deleted its PVCs only now.
-        if was_in_the_way && object.id.is_custom_resource() {
-            match self.prepare_volumes(job).await {
+        if verdict.action == Action::Recreate {
+            match self.make_way(job, object).await {
+                Ok(()) => {}
                 Err(DeleteError::Denied(denied)) => return Ok(Written::Denied(denied)),
-                prepared => prepared.map_err(|error| ObjectError::NotYet { why: error.to_string() })?,
+                Err(error) => return Err(ObjectError::NotYet { why: error.to_string() }),
             }
+        }
+        // The resource that was in the way may have deleted its PVCs only now.
+        if (was_in_the_way || verdict.action == Action::Recreate) && object.id.is_custom_resource() {
+            volume_in_the_way(&self.release_volumes(job).await, object).map_or(Ok(()), Err)?;
         }
         let (uid, outcome, force) = match verdict.action {
             Action::Keep { uid, generation } => {
                 return Ok(Written::Done(entry(object, uid, generation), None));
             }
             Action::Update { uid, force } => (Some(uid), Outcome::Updated, force),
-            Action::Recreate => match self.make_way(job, object).await {
-                Ok(()) => (None, Outcome::Created, job.options.force),
-                Err(DeleteError::Denied(denied)) => return Ok(Written::Denied(denied)),
-                Err(error) => return Err(ObjectError::NotYet { why: error.to_string() }),
-            },
-            Action::Create | Action::AwaitDeletion | Action::Later => {
+            Action::Create | Action::Recreate | Action::AwaitDeletion | Action::Later => {
                 (None, Outcome::Created, job.options.force)
             }
         };
@@ -245,17 +246,10 @@ impl Cluster {
     }
 
     /// Finishes what the last stop began for the volumes of custom resources, before their operators look for them.
-    async fn prepare_volumes(&self, job: Job<'_>) -> Result<(), DeleteError> {
+    async fn release_volumes(&self, job: Job<'_>) -> Result<Pending, DeleteError> {
         let namespaces = job.plan.objects().iter().map(|object| object.id.namespace.clone()).collect();
         let work = Deletion::new(self, job.permits, Purpose::Apply, job.tracker);
-        let Some(pvc) = Box::pin(work.release_in(&namespaces, job.plan.owner())).await?.terminating else {
-            return Ok(());
-        };
-        let stuck = vec![Stuck {
-            what: format!("{pvc}, whose volume is retained for its successor"),
-            finalizers: Vec::new(),
-        }];
-        Err(DeleteError::Stuck { stuck, waited: Duration::ZERO })
+        Box::pin(work.release_in(&namespaces, job.plan.owner())).await
     }
 
     /// Deletes an object that cannot be edited, and waits until it and its pods are gone.
@@ -270,9 +264,6 @@ impl Cluster {
         let timeout = options.timeout.min(SETTLE);
         let gone = self.delete(&ids, plan.owner(), permits, Purpose::Prune, timeout, tracker).await;
         gone?;
-        if object.id.is_custom_resource() {
-            self.prepare_volumes(job).await?;
-        }
         tracker.send_modify(|progress| {
             let new = Entry { state: ObjectState::Pending, ..entry(object, String::new(), 0) };
             progress.inventory.insert(object.id.clone(), new);
@@ -421,4 +412,15 @@ fn announce(plan: &Plan, checked: &Checked, tracker: &Tracker) {
             progress.inventory.insert(object.id.clone(), new);
         }
     });
+}
+
+fn volume_in_the_way(pending: &Result<Pending, DeleteError>, object: &PlannedObject) -> Option<ObjectError> {
+    let why = match pending {
+        Ok(pending) => format!(
+            "{} is still being deleted, and its volume is retained for it",
+            pending.blocking(&object.id)?
+        ),
+        Err(error) => format!("cannot reserve retained volumes: {error}"),
+    };
+    Some(ObjectError::NotYet { why })
 }

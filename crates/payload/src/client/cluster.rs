@@ -49,6 +49,7 @@ pub struct Cluster {
     throttle: Arc<Throttle>,
     /// The MultiClusters that payloads here belong to are objects of this cluster.
     pub(crate) has_owners: bool,
+    pub(crate) accepts_volume_loss: bool,
 }
 
 impl Cluster {
@@ -64,6 +65,7 @@ impl Cluster {
             ask_again: None,
             throttle: Arc::default(),
             has_owners: true,
+            accepts_volume_loss: false,
         }
     }
 
@@ -72,6 +74,12 @@ impl Cluster {
     #[must_use]
     pub fn serving(self, destination: &Destination) -> Self {
         Self { has_owners: destination.kube_config.is_none(), ..self }
+    }
+
+    /// The same, but a stop goes on if the protection of a PVC is refused for good.
+    #[must_use]
+    pub fn accepting_volume_loss(self, accepts_volume_loss: bool) -> Self {
+        Self { accepts_volume_loss, ..self }
     }
 
     /// What it asks with: for watches.

@@ -29,8 +29,12 @@ impl Cluster {
         Ok(!addresses(&service).is_empty() && draws_traffic(&service).is_none())
     }
 
+    /// An empty namespace means all.
     pub(crate) async fn claims(&self, namespace: &str) -> Result<Vec<ObjectMeta>, ApiError> {
-        let api = self.typed::<PersistentVolumeClaim>(namespace);
+        let api = match namespace {
+            "" => kube::Api::all(self.client().clone()),
+            namespace => self.typed::<PersistentVolumeClaim>(namespace),
+        };
         let all = ListParams::default();
         let claims = self.ask(Verb::List, format!("claims in {namespace}"), || api.list_metadata(&all));
         Ok(claims.await?.items.into_iter().map(|claim: PartialObjectMeta<_>| claim.metadata).collect())

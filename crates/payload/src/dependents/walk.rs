@@ -77,6 +77,8 @@ pub(crate) struct Walk {
     label: Option<String>,
     /// Whether tracking also leads to objects that a stop keeps.
     includes_kept: bool,
+    /// Whether cluster-scoped custom resources are read as owners.
+    includes_cluster_scoped: bool,
     known: BTreeMap<String, Node>,
     /// Owners that earlier runs read and found to be unrelated.
     unrelated: BTreeMap<String, Object>,
@@ -125,6 +127,10 @@ impl Walk {
 
     pub(crate) fn including_kept(self) -> Self {
         Self { includes_kept: true, ..self }
+    }
+
+    pub(crate) fn including_cluster_scoped(self) -> Self {
+        Self { includes_cluster_scoped: true, ..self }
     }
 
     /// Adds a parent, or updates its tracking.
@@ -306,13 +312,16 @@ impl Walk {
         let mut cached = Vec::new();
         for below in self.seen() {
             for owner in below.owners() {
-                let (id, version) = owner_id(owner, &below.id.namespace);
+                let (mut id, version) = owner_id(owner, &below.id.namespace);
                 let kind = id.group_kind();
+                if catalog.preferred(&kind).is_some_and(|served| !served.namespaced) {
+                    id.namespace.clear();
+                }
                 let is_done = self.object(&owner.uid).is_some()
                     || self.run.unread.contains_key(&owner.uid)
                     || self.node(&owner.uid).is_some_and(|node| node.parent.is_none())
                     // Nodes own their static pods, and have no owner.
-                    || catalog.preferred(&kind).is_some_and(|served| !served.namespaced);
+                    || (id.namespace.is_empty() && !(self.includes_cluster_scoped && id.is_custom_resource()));
                 match self.unrelated.get(&owner.uid) {
                     _ if is_done => {}
                     Some(known) => cached.push(known.clone()),

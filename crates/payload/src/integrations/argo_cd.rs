@@ -60,13 +60,12 @@ impl Integration for ArgoCd {
             return Vec::new();
         }
         let (destination, automated) = (&manifest["spec"]["destination"], &manifest["spec"]["syncPolicy"]["automated"]);
-        let is_local = destination["name"] == "in-cluster" || text(&destination["server"]).starts_with("https://kubernetes.default.svc");
         let surprises = [
             (
                 !automated.is_object() || automated["enabled"] == false,
                 "does not sync by itself, so a new leader runs nothing for it: set spec.syncPolicy.automated",
             ),
-            (!is_local, "may deploy to another cluster, where a move neither ends its pods nor waits for them: use the destination in-cluster"),
+            (!is_local(manifest), "may deploy to another cluster, where a move neither ends its pods nor waits for them: use the destination in-cluster"),
             (
                 destination["namespace"].as_str().is_some_and(|target| target != id.namespace),
                 "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
@@ -99,6 +98,7 @@ impl Integration for ArgoCd {
             Some((key, value)) => Protection::Annotation(key, value),
             None => Protection::Unneeded,
         };
+        let is_annotated = if is_local(object) { is_annotated } else { is_annotated_from_afar };
         // Helm charts set the label too, so an unlisted object counts only if Argo CD wrote it during a sync.
         let may_lag = object["status"]["sync"]["status"] != "Synced";
         let tracking = Tracking { is_annotated, keeps: is_kept, protection, deletes: cascades(object), may_lag, ..tracking };
@@ -123,6 +123,18 @@ impl Integration for ArgoCd {
         let status = &object["status"];
         kind.is(GROUP, "Application") && status["sync"]["status"] != "Synced" && status["history"].is_null()
     }
+}
+
+/// Another name or URL may mean this cluster too.
+fn is_local(application: &Value) -> bool {
+    let destination = &application["spec"]["destination"];
+    destination["name"] == "in-cluster" || text(&destination["server"]).starts_with("https://kubernetes.default.svc")
+}
+
+/// A local Helm release may have the name and the objects of an Application for another cluster.
+fn is_annotated_from_afar(application: &ObjectId, id: &ObjectId, object: &ObjectMeta) -> Option<bool> {
+    let mut managers = object.managed_fields.iter().flatten().filter_map(|entry| entry.manager.as_ref());
+    is_annotated(application, id, object).or((!managers.any(|name| name.starts_with("argocd"))).then_some(false))
 }
 
 fn cascades(application: &Value) -> bool {
@@ -180,7 +192,8 @@ mod tests {
         let tracked = |id: &str| json!({"annotations": {TRACKING_ID: id}});
         let labelled = || json!({"labels": {INSTANCE_LABEL: "shop"}});
         assert!(leads("web", "Synced", "kubectl", tracked("shop:apps/Deployment:shop/web")));
-        assert!(leads("web", "Synced", "kubectl", labelled()));
+        assert!(leads("web", "Synced", "argocd-controller", labelled()));
+        assert!(!leads("web", "Synced", "helm", labelled()), "the destination may be another cluster");
         assert!(leads("new", "OutOfSync", "argocd-controller", tracked("shop:apps/Deployment:shop/new")));
         assert!(!leads("web", "Synced", "argocd-controller", tracked("bank:apps/Deployment:shop/web")));
         assert!(!leads("copy", "OutOfSync", "argocd-controller", tracked("shop:apps/Deployment:shop/web")));

@@ -97,12 +97,25 @@ impl Tracking {
         self.inventory.iter().flatten()
     }
 
-    /// Whether this object is proven to be one of its.
+    /// Whether it says that it has created such an object, for one that cannot be read.
+    pub(crate) fn may_list(&self, id: &ObjectId) -> bool {
+        match &self.inventory {
+            Some(inventory) => inventory.contains(id),
+            None => self.places.iter().any(|(kind, _)| *kind == id.group_kind()),
+        }
+    }
+
+    /// Whether this object is proven to be one of its, and nobody else's.
     pub(crate) fn leads_to(&self, id: &ObjectId, object: &ObjectMeta) -> bool {
+        let is_anothers = !self.is_indirect && object.owner_references.iter().flatten().next().is_some();
+        !is_anothers && self.has_applied(id, object)
+    }
+
+    /// Whether its controller has applied this object, whoever owns it.
+    pub(crate) fn has_applied(&self, id: &ObjectId, object: &ObjectMeta) -> bool {
         let labels = object.labels.as_ref();
         let is_labelled =
             self.labels.iter().all(|(key, value)| labels.and_then(|labels| labels.get(*key)) == Some(value));
-        let is_anothers = !self.is_indirect && object.owner_references.iter().flatten().next().is_some();
         let mut managers =
             object.managed_fields.iter().flatten().filter_map(|fields| fields.manager.as_ref());
         let is_written = managers.any(|manager| manager.contains(self.manager));
@@ -112,6 +125,6 @@ impl Tracking {
             }
             None => is_written,
         };
-        (self.is_annotated)(&self.resource, id, object).unwrap_or(is_labelled) && is_proven && !is_anothers
+        (self.is_annotated)(&self.resource, id, object).unwrap_or(is_labelled) && is_proven
     }
 }

@@ -12,7 +12,7 @@ use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
 use k8s_openapi::api::authentication::v1::{BoundObjectReference, TokenRequest, TokenRequestSpec};
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, ServiceAccount};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
@@ -285,8 +285,20 @@ fn nobody_else_is_locked_out_and_the_fence_goes_with_its_member() {
         let ready = newyork.watch.wait("its pods are up", MINUTE, clusters::fleet::payload_ready);
         ready.await?;
 
-        newyork.delete().await?;
+        // A stop has to patch this PVC, to which a controller handed the payload's label down.
+        let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": name, "uid": api.get(&name).await?.uid()});
+        let metadata = json!({"name": "data", "labels": {"kube-vip.io/multicluster": "default.newyork"}, "ownerReferences": [owner]});
+        let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
         let client = newyork.cluster.client().await?;
+        let pvcs: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), "default");
+        pvcs.create(
+            &PostParams::default(),
+            &serde_json::from_value(json!({"metadata": metadata, "spec": spec}))?,
+        )
+        .await?;
+
+        newyork.delete().await?;
+        ensure!(pvcs.get("data").await?.metadata.deletion_timestamp.is_none(), "the PVC went with its owner");
         let policies: Api<ValidatingAdmissionPolicy> = Api::all(client.clone());
         let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(client);
         ensure!(bindings.get_opt(NAME).await?.is_none(), "the binding outlived its member");

@@ -82,6 +82,11 @@ impl Deletion<'_> {
                 match written {
                     Ok(()) => again |= volume.label.is_some(),
                     Err(DeleteError::Api(error)) if error.code() == 409 && pass < MAX_PASSES => again = true,
+                    Err(DeleteError::Api(error))
+                        if self.cluster.accepts_volume_loss && !error.is_transient() =>
+                    {
+                        tracing::warn!(pvc = %volume.id, %error, "cannot protect a PVC, and its loss is accepted");
+                    }
                     Err(error) => {
                         let failed = failed.get_or_insert(Unprotected { roots: None, error });
                         failed.roots.get_or_insert_default().extend(volume.roots.iter().cloned());
@@ -106,7 +111,11 @@ impl Deletion<'_> {
                 roots.insert((*id).clone());
             }
         }
-        if roots.is_empty() { Ok(()) } else { Err(Unprotected { roots: Some(roots), error: error.into() }) }
+        if roots.is_empty() || self.cluster.accepts_volume_loss {
+            Ok(())
+        } else {
+            Err(Unprotected { roots: Some(roots), error: error.into() })
+        }
     }
 
     async fn protect(&self, volume: &Volume, label: &str) -> Result<(), DeleteError> {

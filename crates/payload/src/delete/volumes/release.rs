@@ -42,8 +42,16 @@ enum Payload {
 #[derive(Default)]
 pub(crate) struct Pending {
     any: bool,
-    /// A PVC that has to be gone before its volume can be reserved for its successor.
-    pub(crate) terminating: Option<ObjectId>,
+    /// PVCs that have to be gone before their volumes can be reserved, each with its parents.
+    terminating: Vec<(ObjectId, Vec<OwnerReference>)>,
+}
+
+impl Pending {
+    /// The PVC that this resource must wait for, or its operator would provision an empty volume in place of the retained one.
+    pub(crate) fn blocking(&self, id: &ObjectId) -> Option<&ObjectId> {
+        let is_its = |parent: &OwnerReference| owner_id(parent, &id.namespace).0 == *id;
+        self.terminating.iter().find(|(_, parents)| parents.iter().any(is_its)).map(|(pvc, _)| pvc)
+    }
 }
 
 impl Cluster {
@@ -102,7 +110,14 @@ impl Deletion<'_> {
         let (label, mut pending) = (owner.label(), Pending::default());
         for pvc in pvcs.iter().filter(|pvc| pvc.deletion_timestamp.is_none()) {
             if let Some(record) = Record::of(pvc, &label) {
-                pending.any |= !self.release_pvc(pvc, record, payload).await?;
+                match self.release_pvc(pvc, record, payload).await {
+                    // It only stays protected for longer.
+                    Err(DeleteError::Api(error)) => {
+                        tracing::info!(%error, "cannot release a PVC yet");
+                        pending.any = true;
+                    }
+                    is_done => pending.any |= !is_done?,
+                }
             }
         }
         if !with_volumes {
@@ -190,7 +205,7 @@ impl Deletion<'_> {
         let Some(live) = permitted(self.cluster.whole(&pvc, "v1").await)? else { return Ok(()) };
         match live.filter(|live| live["metadata"]["uid"] == claim["uid"]) {
             Some(live) if live["metadata"]["deletionTimestamp"].is_string() => {
-                pending.terminating = Some(pvc)
+                pending.terminating.push((pvc, record.parents));
             }
             Some(_) if self.are_settled(&record.parents, &pvc.namespace, payload).await? => {
                 patch["metadata"]["labels"] = json!({RETAINED_LABEL: null});

@@ -67,6 +67,7 @@ struct Scene<'a> {
     ids: &'a [&'a ObjectId],
     /// The custom resources among `ids`.
     resources: Vec<(&'a ObjectId, ObjectMeta)>,
+    refusal: Option<ApiError>,
 }
 
 impl Deletion<'_> {
@@ -107,7 +108,7 @@ impl Deletion<'_> {
             volumes.extend(any_goes.then_some(volume));
         }
         volumes.sort_by(|a, b| a.id.cmp(&b.id));
-        Ok(Survey { volumes, refusal: walk.error().cloned(), pvcs })
+        Ok(Survey { volumes, refusal: walk.error().or(scene.refusal.as_ref()).cloned(), pvcs })
     }
 
     async fn scene<'a>(&self, ids: &'a [&'a ObjectId], owner: &Owner) -> Result<Scene<'a>, ApiError> {
@@ -116,10 +117,22 @@ impl Deletion<'_> {
         let (custom, builtin): (Vec<_>, Vec<_>) = entries
             .filter_map(|id| Some((*id, inventory.get(id)?)))
             .partition(|(id, _)| id.is_custom_resource());
-        let mut walk = Walk::of(if custom.is_empty() { PVCS } else { PVCS_AND_SETS }).including_kept();
+        let mut walk = Walk::of(if custom.is_empty() { PVCS } else { PVCS_AND_SETS })
+            .including_kept()
+            .including_cluster_scoped();
+        let mut refusal = None;
+        // Its PVCs could be anywhere.
         if custom.iter().any(|(id, _)| id.namespace.is_empty()) {
             walk =
                 walk.in_namespaces(inventory.iter().map(|(id, _)| &id.namespace).chain([&owner.namespace]));
+            match self.cluster.claims("").await {
+                Ok(all) => {
+                    let owned = all.iter().filter(|pvc| pvc.owner_references.is_some());
+                    walk = walk.in_namespaces(owned.filter_map(|pvc| pvc.namespace.as_ref()));
+                }
+                Err(error) if error.is_transient() => return Err(error),
+                Err(error) => refusal = Some(error),
+            }
         }
         for (id, entry) in builtin.iter().chain(&custom).filter(|(_, entry)| !entry.uid.is_empty()) {
             walk.add(id, &entry.version, &entry.uid, None);
@@ -144,7 +157,7 @@ impl Deletion<'_> {
             resources.push((id, metadata));
         }
         walk.run(self.cluster).await;
-        walk.trouble().cloned().map_or(Ok(Scene { walk, ids, resources }), Err)
+        walk.trouble().cloned().map_or(Ok(Scene { walk, ids, resources, refusal }), Err)
     }
 
     /// The uid of the resource whose controller would delete this Namespace, and a reference to the Namespace.
@@ -211,8 +224,12 @@ impl Scene<'_> {
         namespace: Option<&(String, OwnerReference)>,
     ) -> Option<Volume> {
         let walk = &self.walk;
-        let parent = walk.lineage(pvc.uid()).nth(1);
-        let guess = self.guess(pvc).filter(|_| parent.is_none());
+        // A controller that applied the PVC deletes it by itself, whoever owns it.
+        let tracked = walk.nodes().find_map(|node| {
+            Some((node, node.tracking.as_ref().filter(|one| one.has_applied(&pvc.id, &pvc.metadata))?))
+        });
+        let parent = walk.lineage(pvc.uid()).nth(1).or(tracked.map(|(node, _)| node));
+        let guess = self.listing_an_owner(pvc).or_else(|| self.guess(pvc)).filter(|_| parent.is_none());
         let above = parent.map(|node| node.uid.as_str()).or(set).or(guess);
         let with_namespace = namespace.into_iter().flat_map(|(uid, _)| walk.lineage(uid));
         let lineage: Vec<&Node> =
@@ -222,9 +239,6 @@ impl Scene<'_> {
         if roots.is_empty() {
             return None;
         }
-        let is_owned = |node: &Node| pvc.owners().iter().any(|owner| owner.uid == node.uid);
-        let tracked =
-            parent.filter(|node| !is_owned(node)).and_then(|node| Some((node, node.tracking.as_ref()?)));
         let owners = pvc.owners().iter().filter(|owner| walk.node(&owner.uid).is_some());
         let parents = lineage.iter().map(|node| owner_reference(&node.id, &node.version, &node.uid));
         let mut volume = Volume {
@@ -255,6 +269,18 @@ impl Scene<'_> {
             }
         }
         Some(volume)
+    }
+
+    /// The uid of a resource that lists an owner of this PVC which the daemon may not read.
+    fn listing_an_owner(&self, pvc: &Object) -> Option<&str> {
+        let owners = self.walk.with_owners(pvc).into_iter().flat_map(Object::owners);
+        let unreadable = owners.filter(|owner| self.walk.unread(owner).flatten().is_some());
+        let ids: Vec<_> = unreadable
+            .flat_map(|owner| [&pvc.id.namespace, ""].map(|namespace| owner_id(owner, namespace).0))
+            .collect();
+        let lists =
+            |node: &&Node| node.tracking.as_ref().is_some_and(|one| ids.iter().any(|id| one.may_list(id)));
+        self.walk.nodes().find(lists).map(|node| node.uid.as_str())
     }
 
     /// The uid of a resource that may be above a PVC although nothing proves it: an owner in between cannot be read, or its
