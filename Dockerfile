@@ -14,5 +14,7 @@ FROM scratch
 COPY --from=build /flagship /flagship
 # A number, so that the kubelet can see that it is not root.
 USER 65532:65532
+# With an arena for each thread, glibc would keep the memory of a parsed payload once for each processor.
+ENV MALLOC_ARENA_MAX=1
 ENTRYPOINT ["/flagship"]
 CMD ["run"]
