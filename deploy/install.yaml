@@ -102,6 +102,21 @@ subjects:
     name: kube-vip-multi-cluster-controller-manager
     namespace: kube-vip-multi-cluster-system
 ---
+# A CronJob is given the time of its last run in another cluster, so that a move loses no run. `edit` lacks this
+# permission. Added to `edit`, it holds only where that role is bound, and whoever has it can already start any run.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kube-vip-multi-cluster-cronjob-status
+  labels:
+    app.kubernetes.io/name: flagship
+    app.kubernetes.io/part-of: kube-vip-multi-cluster
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  - apiGroups: [batch]
+    resources: [cronjobs/status]
+    verbs: [patch]
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1490,6 +1505,12 @@ spec:
                     name:
                       description: Its name.
                       type: string
+                    payloadDiffers:
+                      description: |-
+                        Whether its payload differs from the leader's, apart from the values of Secrets. Absent for the leader, and if
+                        that is unknown.
+                      nullable: true
+                      type: boolean
                     rank:
                       description: Its rank; absent if it was never heard.
                       format: int64

@@ -86,6 +86,21 @@ subjects:
     name: kube-vip-multi-cluster-controller-manager
     namespace: kube-vip-multi-cluster-system
 ---
+# A CronJob is given the time of its last run in another cluster, so that a move loses no run. `edit` lacks this
+# permission. Added to `edit`, it holds only where that role is bound, and whoever has it can already start any run.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kube-vip-multi-cluster-cronjob-status
+  labels:
+    app.kubernetes.io/name: flagship
+    app.kubernetes.io/part-of: kube-vip-multi-cluster
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  - apiGroups: [batch]
+    resources: [cronjobs/status]
+    verbs: [patch]
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1147,6 +1147,12 @@ spec:
                     name:
                       description: Its name.
                       type: string
+                    payloadDiffers:
+                      description: |-
+                        Whether its payload differs from the leader's, apart from the values of Secrets. Absent for the leader, and if
+                        that is unknown.
+                      nullable: true
+                      type: boolean
                     rank:
                       description: Its rank; absent if it was never heard.
                       format: int64

@@ -111,6 +111,7 @@ mod payload {
     pub(crate) mod volumes;
     pub(crate) mod warmth;
     pub(crate) mod worker;
+    pub(crate) mod working_state;
     pub(crate) mod write_permit;
 }
 mod replica {

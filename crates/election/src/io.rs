@@ -2,6 +2,7 @@
 
 mod diagnosis;
 mod event;
+mod gossip;
 mod message;
 mod preflight;
 mod reason;
@@ -14,6 +15,7 @@ use flagship_types::{ConfigVersion, FleetConfig, Health, Instant, MemberName, Ra
 
 pub use diagnosis::Diagnosis;
 pub use event::{Ascent, AscentReason, Event, Phases};
+pub use gossip::{PayloadGossip, WorkingState};
 pub use message::{Claim, Message, Refusal};
 pub use preflight::{PREFLIGHT_TIMEOUT, PreflightEvent, PreflightInput, PreflightMessage, Verdict};
 pub use reason::{

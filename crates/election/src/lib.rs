@@ -38,9 +38,9 @@ pub use deprecated::{Config, Standing};
 pub use election::Election;
 pub use io::{
     Ascent, AscentReason, CalledOff, Claim, Diagnosis, Directive, Event, Input, Lapse, Message, NoForce,
-    NoPause, NoSwitchover, NotNow, Output, PREFLIGHT_TIMEOUT, PeerView, Permit, Phases, PreflightEvent,
-    PreflightInput, PreflightMessage, Presence, Promise, Record, Refusal, ResignReason, Restored, Spec,
-    Stats, Summary, Unfit, Verdict, Vote, VotersRefused, Waiting,
+    NoPause, NoSwitchover, NotNow, Output, PREFLIGHT_TIMEOUT, PayloadGossip, PeerView, Permit, Phases,
+    PreflightEvent, PreflightInput, PreflightMessage, Presence, Promise, Record, Refusal, ResignReason,
+    Restored, Spec, Stats, Summary, Unfit, Verdict, Vote, VotersRefused, Waiting, WorkingState,
 };
 #[cfg(feature = "planted-bugs")]
 pub use planted::PlantedBug;

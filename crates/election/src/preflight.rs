@@ -88,6 +88,7 @@ impl Election {
             PreflightMessage::Request(id) if !self.preflights.enabled => {
                 self.send(from, Message::Preflight(PreflightMessage::Reply(id, Verdict::Unsupported)));
             }
+            PreflightMessage::Gossip(_) if !self.preflights.enabled => {}
             // Only the leader may put load on this member's API server.
             PreflightMessage::Request(_) if self.followed.leader.as_ref() != Some(from) => {}
             message => self.event(Event::Preflight(PreflightEvent::Received(from.clone(), message))),

@@ -36,6 +36,8 @@ pub const FORGET_ANNOTATION: &str = "kube-vip.io/forget";
 /// Annotation on the leader's MultiCluster: a higher rank may take the lead again, although a switchover brought it here.
 /// On that of the member that gave the lead away: it may ask for it again. Its value is a [`Command`] that names the object.
 pub const BY_RANK_ANNOTATION: &str = "kube-vip.io/by-rank";
+/// Annotation on a MultiCluster: how long an automatic failback waits for the Jobs that run in that member.
+pub const FAILBACK_JOB_WAIT_ANNOTATION: &str = "kube-vip.io/failback-job-wait";
 
 /// The longest label value Kubernetes takes.
 const LABEL_VALUE_MAX: usize = 63;

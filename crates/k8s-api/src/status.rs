@@ -171,6 +171,10 @@ pub struct MemberStatus {
     /// Its start, in milliseconds of its wall clock: what an older start of it says is not believed after a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
+    /// Whether its payload differs from the leader's, apart from the values of Secrets. Absent for the leader, and if
+    /// that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payload_differs: Option<bool>,
 }
 
 /// A member whose payload did not get or stay ready while it led.

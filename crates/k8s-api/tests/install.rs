@@ -107,8 +107,9 @@ fn no_right_is_a_wildcard_and_none_is_given_everywhere_but_the_daemons_own() {
             assert_eq!(document["roleRef"]["name"], "kube-vip-multi-cluster-controller-manager");
         }
     }
-    let own = of_kind("ClusterRole");
-    for rule in own["rules"].as_array().expect("rules") {
+    let roles: Vec<_> =
+        installed().into_iter().filter(|document| document["kind"] == "ClusterRole").collect();
+    for rule in roles.iter().flat_map(|role| role["rules"].as_array().expect("rules")) {
         let resources = rule["resources"].to_string();
         assert!(!resources.contains("secrets") && !resources.contains("pods"), "{rule}");
     }

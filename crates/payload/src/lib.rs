@@ -44,6 +44,7 @@ pub use model::owner::{Owner, Reach};
 pub use model::retention::Stay;
 pub use model::stage::Stage;
 pub use plan::object::PlannedObject;
+pub use plan::outline::Outline;
 pub use plan::{Objection, Objections, Plan};
 pub use preflight::hindrance::Hindrance;
 pub use preflight::obstacle::{Check, IGNORE_PREFLIGHT_ANNOTATION, Obstacle, Severity};

@@ -133,6 +133,9 @@ impl TryFrom<pb::ElectionMessage> for Message {
                 highest: reply.highest.map(Vote::try_from).transpose()?,
             },
             Kind::PreflightRequest(request) => Self::Preflight(PreflightMessage::Request(request.id)),
+            Kind::PayloadGossip(gossip) => {
+                Self::Preflight(PreflightMessage::Gossip(crate::gossip::decode(gossip)))
+            }
             Kind::PreflightReply(reply) => Self::Preflight(preflight::decode_reply(&reply)),
             Kind::RecordRequest(_) => Self::RecordRequest,
             Kind::RecordReply(reply) => {

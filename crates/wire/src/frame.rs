@@ -20,7 +20,7 @@ pub const MAX_SENTENCE_BYTES: usize = 1024;
 pub const PROTOCOL_MIN: u32 = 1;
 
 /// The newest protocol version spoken.
-pub const PROTOCOL_MAX: u32 = 3;
+pub const PROTOCOL_MAX: u32 = 4;
 
 /// Who speaks: the first frame each way.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,6 +7,7 @@ mod election;
 mod error;
 mod fields;
 mod frame;
+mod gossip;
 mod membership;
 mod preflight;
 mod statement;
@@ -24,6 +25,7 @@ pub use statement::{
     signing_input, statement_bytes,
 };
 
+use flagship_election::PreflightMessage;
 use flagship_membership::{Proof, Record, Signed};
 use flagship_types::MemberName;
 
@@ -79,6 +81,7 @@ impl PeerMessage {
             Self::Membership(Message::Record(record)) => record.member == *sender,
             Self::Membership(Message::Accuse(accusation)) => accusation.accuser == *sender,
             Self::Membership(Message::Delta { .. } | Message::Digest { .. } | Message::Unobserve) => false,
+            Self::Election(flagship_election::Message::Preflight(PreflightMessage::Gossip(_))) => return 4,
             Self::Election(flagship_election::Message::Preflight(_)) => return 3,
             Self::Membership(_) | Self::Election(_) => true,
         };

@@ -11,6 +11,7 @@ pub(crate) fn encode(message: &PreflightMessage) -> Kind {
     let (id, verdict) = match message {
         PreflightMessage::Request(id) => return Kind::PreflightRequest(pb::PreflightRequest { id: *id }),
         PreflightMessage::Reply(id, verdict) => (*id, verdict),
+        PreflightMessage::Gossip(gossip) => return Kind::PayloadGossip(crate::gossip::encode(gossip)),
         // A variant without an encoding must not read as a pass.
         _ => return Kind::PreflightReply(pb::PreflightReply::default()),
     };

@@ -65,6 +65,19 @@ subjects:
     namespace: kube-vip-multi-cluster-system
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kube-vip-multi-cluster-cronjob-status
+  labels:
+    app.kubernetes.io/name: flagship
+    app.kubernetes.io/part-of: kube-vip-multi-cluster
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  - apiGroups: [batch]
+    resources: [cronjobs/status]
+    verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: kube-vip-multi-cluster-controller-manager

@@ -48,6 +48,10 @@ fn block(fleet: &FleetView, now: Timestamp, wide: bool, style: Style) -> String 
     }
     let rows: Vec<Vec<Cell>> = fleet.members.iter().map(|member| row(fleet, member, now, wide)).collect();
     out.push_str(&table(style, &head, &rows, if wide { &[] } else { &SPARE }));
+    for member in fleet.members.iter().filter(|member| member.payload_differs == Some(true)) {
+        let note = format!("{} has a payload that differs from the leader's", printable(&member.member));
+        out.push_str(&(style.paint(Tone::Warning, &note) + "\n"));
+    }
     let mut said = BTreeSet::new();
     for member in fleet.members.iter().filter(|member| !member.daemon_down) {
         conditions(&mut out, member, &mut said, style);

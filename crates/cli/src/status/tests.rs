@@ -515,3 +515,15 @@ fn a_paused_fleet_is_said_first_and_once() {
     objects[0].status.as_mut().unwrap().configuration.as_mut().unwrap().version = 5;
     assert_eq!(StatusView::new(&[answer(&objects)], now()).fleets[0].pause, None);
 }
+
+#[test]
+fn a_standby_with_another_payload_is_named_and_one_with_an_unknown_payload_is_not() {
+    for differs in [Some(true), Some(false), None] {
+        let mut leader = member("sheffield", 10, "Leader", 7);
+        let row = MemberStatus { payload_differs: differs, ..sees("newyork", "Alive", "00:00:00") };
+        leader.status.as_mut().unwrap().members.push(row);
+        let view = StatusView::new(&[answer("sheffield", vec![leader])], now());
+        assert_eq!(view.fleets[0].members[1].payload_differs, differs);
+        assert_eq!(view.fleets[0].alarms, Vec::<String>::new(), "payloads may differ on purpose");
+    }
+}

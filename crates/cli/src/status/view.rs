@@ -165,6 +165,9 @@ pub(crate) struct MemberView {
     pub(crate) ready: Option<bool>,
     /// Objects of the payload that are ready, and all.
     pub(crate) payload: Option<PayloadView>,
+    /// Whether its payload differs from the leader's; absent for the leader, and if that is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) payload_differs: Option<bool>,
     /// How the leader (or whoever knows) sees it.
     pub(crate) seen: Option<SeenView>,
     /// Where others reach it.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use flagship_k8s_api::{ConditionType, MemberCounts, MemberStatus, MultiClusterStatus};
 use flagship_node::{MemberSnapshot, Snapshot, State};
-use flagship_types::{Instant, MemberName, Role};
+use flagship_types::{MemberName, Role};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -39,7 +39,7 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
         failed_lead: view.snapshot.map(|snapshot| memory::failed_lead(snapshot.lapse, view.wall)),
         serving: serving_status(view),
         lead_since: view.leader_since.filter(|_| leading).map(Time),
-        members: view.snapshot.map(|snapshot| members(snapshot, view.wall, view.boot)).unwrap_or_default(),
+        members: view.snapshot.map(|snapshot| members(snapshot, view)).unwrap_or_default(),
         member_counts: view.snapshot.map(counts),
         worst_case_failover_seconds: view
             .snapshot
@@ -105,7 +105,7 @@ fn missing(snapshot: &Snapshot) -> Vec<String> {
 
 /// At most [`MultiClusterStatus::MAX_MEMBERS`]. Voters come first, as people read from them whether a majority is
 /// there, and a witness has no rank. Then whoever leads or is not well, then by rank. Shown by name.
-fn members(snapshot: &Snapshot, wall: Timestamp, boot: Instant) -> Vec<MemberStatus> {
+fn members(snapshot: &Snapshot, view: &View<'_>) -> Vec<MemberStatus> {
     let mut members: Vec<&MemberSnapshot> = snapshot.members.iter().collect();
     let weight = |member: &MemberSnapshot| {
         let plain = member.role != Some(Role::Leader) && member.state == State::Alive;
@@ -115,10 +115,11 @@ fn members(snapshot: &Snapshot, wall: Timestamp, boot: Instant) -> Vec<MemberSta
     members.sort_by_key(|member| weight(member));
     members.truncate(MultiClusterStatus::MAX_MEMBERS);
     members.sort_by(|a, b| a.name.cmp(&b.name));
-    members.into_iter().map(|member| member_status(member, wall, boot)).collect()
+    members.into_iter().map(|member| member_status(member, view)).collect()
 }
 
-fn member_status(member: &MemberSnapshot, wall: Timestamp, boot: Instant) -> MemberStatus {
+fn member_status(member: &MemberSnapshot, view: &View<'_>) -> MemberStatus {
+    let (wall, boot) = (view.wall, view.boot);
     // Whole seconds: finer would show the jitter between two clocks.
     let since =
         (wall.checked_sub(boot.since(member.since))).and_then(|at| Timestamp::from_second(at.as_second()));
@@ -131,6 +132,7 @@ fn member_status(member: &MemberSnapshot, wall: Timestamp, boot: Instant) -> Mem
         since: since.ok().map(Time),
         epoch: Some(signed(member.epoch.0)).filter(|epoch| *epoch > 0),
         unfit: member.unfit.as_ref().map(|why| reasons::unfit(&member.name, why)),
+        payload_differs: view.progress.payload_differs.get(&member.name).copied(),
     }
 }
 

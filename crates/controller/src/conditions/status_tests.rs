@@ -100,7 +100,7 @@ impl Scene {
             last_order: None,
             leader_since: Some(noon),
             wall: noon,
-            boot: Instant::ZERO,
+            boot: flagship_types::Instant::ZERO,
         })
     }
 

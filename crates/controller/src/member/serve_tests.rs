@@ -139,6 +139,7 @@ fn bench_of(client: kube::Client, status: &MultiClusterStatus) -> Bench {
         tracker: watch::Sender::default(),
         ignored: watch::Sender::default(),
         outdated: tokio::sync::Notify::new(),
+        record: watch::Sender::default(),
     };
     let member = Member {
         preflight: Preflight::new(Arc::new(checks), target.subscribe()),

@@ -74,6 +74,7 @@ impl Steps {
                 let (gone, stayed) = gone_and_stayed(&before, &self.tracker.borrow());
                 let note = format!("payload of term {term} deleted: {} in {took}{stayed}", objects(gone));
                 self.happenings.tell(Happening::normal("PayloadDeleted", note).under(term));
+                self.send_final_state(term).await;
                 self.report(|progress| progress.settled = true);
                 self.node.tell(Command::Election(ElectionInput::PayloadStopped(term))).await;
                 self.after_demote(term, reason, target, !before.is_empty());

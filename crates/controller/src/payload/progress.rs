@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flagship_k8s_api::{HookPoint, InventoryEntry, JobRun, KeptObject, MultiClusterStatus, Settings};
-use flagship_types::{Health, Term};
+use flagship_types::{Health, MemberName, Term};
 
 use crate::payload::serving::Report;
 
@@ -112,6 +112,8 @@ pub(crate) struct Progress {
     pub unmanaged: Option<String>,
     /// Mode Quorum: whether the payload could be stopped.
     pub stops: Stops,
+    /// For each other member than the leader whose payload is known: whether it differs from the leader's.
+    pub payload_differs: BTreeMap<MemberName, bool>,
     /// The current directive is fully carried out.
     pub settled: bool,
 }

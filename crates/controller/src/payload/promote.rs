@@ -208,6 +208,10 @@ impl Steps {
     ) -> Result<Applied, ApplyError> {
         let began = Instant::now();
         let permits = self.write_permits(run.overtaken);
+        let replicas = self.checks.record.borrow().state.as_ref().map(|state| state.replicas.clone());
+        let sized =
+            Box::pin(self.cluster.with_initial_sizes(plan, checked, &replicas.unwrap_or_default())).await;
+        let checked = sized.as_ref().unwrap_or(checked);
         let applied =
             self.cluster.apply(plan, checked, &permits, run.term, run.options(), &self.tracker).await;
         if !checked.is_clean() {

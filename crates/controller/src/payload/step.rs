@@ -150,6 +150,7 @@ impl Steps {
             tracker: Tracker::new(known),
             ignored: watch::Sender::default(),
             outdated: Notify::new(),
+            record: watch::Sender::default(),
         });
         let steps = Self {
             caller,

@@ -23,6 +23,7 @@ use crate::payload::step::{Next, Steps};
 use crate::payload::stops::try_to_stop;
 use crate::payload::upkeep::Upkeep;
 use crate::payload::warmth::keep_warm;
+use crate::payload::working_state;
 
 /// A new directive overtakes the step that is under way. That step gets no write permit any more, but may go on for
 /// this long, so that its last writes are answered before the next step looks at the cluster. Writes that arrive later
@@ -70,12 +71,14 @@ impl PayloadWorker {
         let steps = Arc::new(steps);
         let serving = Box::pin(monitor::run(Arc::clone(&steps), targets.clone()));
         let warmth = Box::pin(keep_warm(Arc::clone(&steps), targets.clone()));
+        let state = Box::pin(working_state::run(Arc::clone(&steps), steps.node.events(), targets.clone()));
         let worker = Self { directive: steps.node.directive(), steps, targets };
         let task = async move {
             tokio::select! {
                 () = worker.run() => {}
                 () = forward => {}
                 () = serving => {}
+                () = state => {}
                 () = deliver => {}
                 () = stops => {}
                 () = warmth => {}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flagship_types::MemberName;
 
+use super::gossip::PayloadGossip;
 use super::reason::ResignReason;
 
 /// How long the checks of one preflight may take: a large payload needs thousands of dry runs.
@@ -51,6 +52,8 @@ pub enum PreflightMessage {
     Request(u64),
     /// The answer to the request with this ID.
     Reply(u64, Verdict),
+    /// What a later move will need. Any member may send it, and it is never answered.
+    Gossip(PayloadGossip),
 }
 
 /// The result of one member's checks. Each text names the cause and the remedy.

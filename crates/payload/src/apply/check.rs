@@ -60,6 +60,8 @@ pub struct Checked {
     actions: Vec<Action>,
     /// What cannot be applied.
     refused: Vec<Failure>,
+    /// The replicas of autoscaled workloads that have to be created.
+    pub(crate) initial_sizes: BTreeMap<ObjectId, u32>,
 }
 
 // Part of release b94a776's API. It holds because JSON has no NaN.
@@ -144,7 +146,7 @@ impl Cluster {
         let named =
             refused.into_iter().map(|(at, error)| Failure { id: plan.objects()[at].id.clone(), error });
         let actions = verdicts.iter().map(|verdict| verdict.action.clone()).collect();
-        Checked { verdicts, actions, refused: named.collect() }
+        Checked { verdicts, actions, refused: named.collect(), initial_sizes: BTreeMap::new() }
     }
 
     pub(crate) async fn check_one(

@@ -1,15 +1,16 @@
 //! Fields that the payload names and somebody else sets by design. They stay as they are in the cluster: to write them
 //! back would be a fight that nobody wins.
 
-use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
+use flagship_k8s_api::APPLIED_ANNOTATION;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DynamicObject, ListParams};
+use kube::api::DynamicObject;
 use serde_json::Value;
 
+use crate::apply::autoscaling::{has_initial_size, keep_initial_size};
 use crate::client::cluster::Cluster;
 use crate::client::ownership::RESTARTED_AT;
-use crate::model::observer::Verb;
+use crate::model::object::annotation;
 use crate::model::quantity::quantity;
 use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
@@ -24,6 +25,9 @@ pub(crate) fn ignore_fields(
     scaled: bool,
 ) -> bool {
     let replicas = live.data.pointer("/spec/replicas");
+    if scaled && replicas.is_some() {
+        keep_initial_size(live, body);
+    }
     let mut fields = vec![("/spec/replicas", replicas.filter(|_| scaled))];
     if object.id.kind == "PersistentVolumeClaim" {
         // A claim can only grow.
@@ -50,24 +54,21 @@ pub(crate) fn ignore_fields(
 
 impl Cluster {
     /// Whether an autoscaler decides how many replicas an object has: one of the payload, or one that somebody made beside
-    /// it. That is looked for only where one has written, as its traces outlive it.
+    /// it. That is looked for only where one has written or the size was carried over, as traces outlive it.
     pub(crate) async fn is_scaled(&self, plan: &Plan, object: &PlannedObject, live: &DynamicObject) -> bool {
         let wrote = |entry: &ManagedFieldsEntry| entry.subresource.as_deref() == Some("scale");
         if plan.autoscales(&object.id) {
             return true;
         }
-        if !live.metadata.managed_fields.iter().flatten().any(wrote) {
+        let was_scaled = live.metadata.managed_fields.iter().flatten().any(wrote);
+        if !was_scaled && !has_initial_size(object, live) {
             return false;
         }
-        let scalers = self.typed::<HorizontalPodAutoscaler>(&object.id.namespace);
-        let all = ListParams::default();
-        let scalers = self.ask(Verb::List, "the autoscalers", || scalers.list(&all)).await;
-        let aims_here = |scaler: &HorizontalPodAutoscaler| {
-            let target = &scaler.spec.scale_target_ref;
-            target.kind == object.id.kind && target.name == object.id.name
-        };
-        // Whoever may not look at them leaves them their word.
-        scalers.map_or(true, |scalers| scalers.items.iter().any(aims_here))
+        match self.hpa_of(&object.id).await {
+            Ok(hpa) => hpa.is_some(),
+            // In doubt the replicas stay, unless only an edit of the manifest made them differ.
+            Err(_) => was_scaled || annotation(&live.metadata, APPLIED_ANNOTATION) == Some(object.hash()),
+        }
     }
 }
 

@@ -62,6 +62,7 @@ enum Written {
 #[derive(Clone, Copy)]
 struct Job<'a> {
     plan: &'a Plan,
+    checked: &'a Checked,
     permits: &'a dyn Permits,
     term: Term,
     options: ApplyOptions,
@@ -90,8 +91,8 @@ impl Cluster {
         tracker: &Tracker,
     ) -> Result<Applied, ApplyError> {
         announce(plan, checked, tracker);
-        let job = Job { plan, permits, term, options, tracker };
         let (mut applied, in_flight) = (Applied::default(), InFlight::new());
+        let job = Job { plan, checked, permits, term, options, tracker };
         let mut failures = checked.refused().map(|refused| refused.0).unwrap_or_default();
         for stage in Stage::ALL {
             let work = plan.objects().iter().zip(&checked.verdicts);
@@ -226,6 +227,9 @@ impl Cluster {
             // What others decide stays as it is; the term is the new one.
             ignored["metadata"]["annotations"] = body["metadata"]["annotations"].take();
             body = ignored;
+        }
+        if let Some(replicas) = job.checked.initial_sizes.get(&object.id).filter(|_| uid.is_none()) {
+            Box::pin(self.set_initial_size(*replicas, object, &mut body)).await;
         }
         if let (Some(uid), Some(metadata)) = (uid, body.get_mut("metadata").and_then(Value::as_object_mut)) {
             // Refused with 409 if another object has taken the name since the check.

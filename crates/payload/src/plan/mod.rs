@@ -5,6 +5,7 @@ pub(crate) mod creators;
 mod exported;
 pub(crate) mod in_flight;
 pub(crate) mod object;
+pub(crate) mod outline;
 pub(crate) mod references;
 pub(crate) mod retention;
 pub(crate) mod threshold;

@@ -5,6 +5,7 @@ pub(crate) mod admission;
 pub(crate) mod checks;
 pub(crate) mod demand;
 pub(crate) mod hindrance;
+pub(crate) mod jobs;
 pub(crate) mod node_filter;
 pub(crate) mod nodes;
 pub(crate) mod obstacle;
@@ -12,6 +13,7 @@ pub(crate) mod pinned_volumes;
 pub(crate) mod placement;
 pub(crate) mod quota;
 pub(crate) mod references;
+pub(crate) mod sizes;
 pub(crate) mod startup;
 pub(crate) mod stranded;
 #[cfg(test)]

@@ -4,7 +4,7 @@
 pub struct ElectionMessage {
     #[prost(
         oneof = "election_message::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     pub kind: ::core::option::Option<election_message::Kind>,
 }
@@ -47,6 +47,9 @@ pub mod election_message {
         PreflightRequest(super::PreflightRequest),
         #[prost(message, tag = "17")]
         PreflightReply(super::PreflightReply),
+        /// Protocol 4 from here on.
+        #[prost(message, tag = "18")]
+        PayloadGossip(super::PayloadGossip),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -133,6 +136,43 @@ pub struct PreflightReply {
     /// Warnings, or the cause and remedy. At most 1 KiB.
     #[prost(string, tag = "3")]
     pub message: ::prost::alloc::string::String,
+}
+/// Sent to linked members that may lead, on every change and periodically. Never answered.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PayloadGossip {
+    /// The sender's start.
+    #[prost(uint64, tag = "1")]
+    pub epoch: u64,
+    /// Digest of the sender's payload; absent while it has no valid one.
+    #[prost(fixed64, optional, tag = "2")]
+    pub digest: ::core::option::Option<u64>,
+    /// The newest working state that the sender knows.
+    #[prost(message, optional, tag = "3")]
+    pub state: ::core::option::Option<WorkingState>,
+}
+/// What a successor needs to continue the leader's work. Keys are hashes of object identities. At most 1,000 entries in all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WorkingState {
+    /// The term of the leader that wrote it.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// That leader's wall clock; grows with every version.
+    #[prost(uint64, tag = "2")]
+    pub written_at_ms: u64,
+    /// Desired replicas of autoscaled workloads.
+    #[prost(message, optional, tag = "3")]
+    pub replicas: ::core::option::Option<ObjectValues>,
+    /// Each CronJob's last scheduled run, in seconds since the Unix epoch.
+    #[prost(message, optional, tag = "4")]
+    pub last_runs: ::core::option::Option<ObjectValues>,
+}
+/// Keys and their values, in the same order.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectValues {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Release {

@@ -14,3 +14,4 @@ mod removal;
 mod service_ref;
 mod serving;
 mod user;
+mod working_state;

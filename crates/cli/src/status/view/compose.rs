@@ -219,6 +219,7 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         rank: Some(object.spec.rank),
         ready: has_status.then(|| conditions::is_true(&status.conditions, ConditionType::Ready)),
         payload: (total > 0).then_some(PayloadView { ready, total }),
+        payload_differs: payload_differs(&found.name, all, authority),
         // What a dead daemon said last of others is old.
         seen: seen(&found.name, all, authority)
             .map(|(seen, _)| seen)
@@ -239,6 +240,12 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         forgotten: found.forgotten,
         conditions: troubles(object, found.kubectl),
     }
+}
+
+/// By the leader's status, or by the member's own if the leader's cluster was not asked.
+fn payload_differs(name: &str, all: &[Found<'_>], authority: Option<&str>) -> Option<bool> {
+    let status = all.iter().find(|one| one.name == authority.unwrap_or(name))?.fresh()?;
+    status.members.iter().find(|member| member.name == name)?.payload_differs
 }
 
 /// How the authority, else the first other member that knows it, sees a member.
@@ -273,6 +280,7 @@ fn known_from_others(found: &[Found<'_>], authority: Option<&str>) -> Vec<Member
             role: row.role,
             ready: None,
             payload: None,
+            payload_differs: payload_differs(name, found, authority),
             seen: Some(seen),
             address: row.address,
             leader: None,

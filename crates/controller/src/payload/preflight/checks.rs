@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use flagship_k8s_api::HookPoint;
-use flagship_node::{Diagnosis, NodeHandle, Verdict};
+use flagship_node::{Diagnosis, NodeHandle, Verdict, wall_ms};
 use flagship_payload::{Check, Cluster, Obstacle, Owner, Plan, PlanError, Severity, Tracker};
 use tokio::sync::{Notify, watch};
 
 use super::findings::Findings;
 use crate::api::request::Caller;
 use crate::daemon::context::Context;
+use crate::daemon::tasks::amend;
 use crate::payload::connection::home;
 use crate::payload::discovery;
 use crate::payload::hooks::keys::{HOOK_SECRET_MISSING, missing_key};
 use crate::payload::progress::{Progress, Target, Validity};
 use crate::payload::step::reason;
+use crate::payload::working_state::record::Record;
 
 /// Why the start checks did not get as far as the pods.
 pub(crate) enum Aborted {
@@ -45,13 +47,24 @@ pub(crate) struct Checks {
     pub ignored: watch::Sender<String>,
     /// Makes a standby repeat its trial now.
     pub outdated: Notify,
+    /// The working state, and the other members' payloads.
+    pub record: watch::Sender<Record>,
 }
 
 impl Checks {
     /// Reads the sources and plans.
     pub(crate) async fn plan(&self, target: &Target) -> Result<Plan, PlanError> {
-        let texts = home(&self.context).read_sources(&self.owner.namespace, &target.settings.sources).await?;
-        self.cluster.plan(&texts, &self.owner, discovery::reach(&self.context)).await
+        let plan = async {
+            let texts =
+                home(&self.context).read_sources(&self.owner.namespace, &target.settings.sources).await?;
+            self.cluster.plan(&texts, &self.owner, discovery::reach(&self.context)).await
+        };
+        let plan = plan.await;
+        if !plan.as_ref().is_err_and(PlanError::is_transient) {
+            let outline = plan.as_ref().ok().map(|plan| Arc::new(plan.outline()));
+            amend(&self.record, |record| record.set_outline(outline, wall_ms()));
+        }
+        plan
     }
 
     /// Whether the payload could be applied here, and would run.
@@ -84,7 +97,9 @@ impl Checks {
             }
         }
         let found = Box::pin(self.cluster.preflight_start(&plan, &checked)).await;
-        found.map(|found| self.findings(found)).map_err(|error| Aborted::Transient(error.to_string()))
+        let mut found = found.map_err(|error| Aborted::Transient(error.to_string()))?;
+        found.extend(Box::pin(self.cluster.cron_job_permission(&plan)).await);
+        Ok(self.findings(found))
     }
 
     /// The successor's side.

@@ -3,6 +3,7 @@
 
 pub(crate) mod checks;
 pub(crate) mod findings;
+mod jobs;
 mod service;
 pub(crate) mod switchover;
 
@@ -31,13 +32,15 @@ pub(crate) struct Preflight {
     checks: Arc<Checks>,
     targets: watch::Receiver<Target>,
     next_id: Arc<AtomicU64>,
+    /// How long an automatic failback waits for running Jobs.
+    job_wait: watch::Sender<Duration>,
 }
 
 impl Preflight {
     pub(crate) fn new(checks: Arc<Checks>, targets: watch::Receiver<Target>) -> Self {
         // IDs differ from those of earlier processes, whose replies may still be cached.
         let next_id = Arc::new(AtomicU64::new(checks.node.snapshot().epoch.0.rotate_left(20)));
-        Self { checks, targets, next_id }
+        Self { checks, targets, next_id, job_wait: watch::Sender::new(jobs::DEFAULT_WAIT) }
     }
 
     /// Checks a move to that member now. Returns the warnings.
@@ -58,7 +61,14 @@ impl Preflight {
         if asked.elapsed() > MAX_AGE {
             own = self.check_leader(reason, deadline).await?;
         }
-        Ok(own.into_iter().chain(theirs).collect())
+        let jobs = timeout_at(deadline, self.jobs_cut_short()).await.ok().flatten();
+        Ok([own, jobs, theirs, self.other_payload(to)].into_iter().flatten().collect())
+    }
+
+    /// Both members have just planned their payloads, and so sent their digests.
+    fn other_payload(&self, to: &MemberName) -> Option<String> {
+        let differs = *self.checks.record.borrow().differences(&self.checks.node.snapshot()).get(to)?;
+        differs.then(|| format!("in {to}, the payload differs from that of {}", self.checks.owner.name))
     }
 
     async fn check_leader(&self, reason: ResignReason, deadline: Instant) -> Result<Option<String>, String> {

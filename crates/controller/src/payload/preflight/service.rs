@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::{FAILBACK_JOB_WAIT_ANNOTATION, MultiCluster};
 use flagship_node::{
-    NodeEvent, PREFLIGHT_TIMEOUT, PreflightEvent, PreflightInput, PreflightMessage, Verdict,
+    NodeEvent, PREFLIGHT_TIMEOUT, PreflightEvent, PreflightInput, PreflightMessage, ResignReason, Verdict,
 };
 use flagship_payload::{Check, IGNORE_PREFLIGHT_ANNOTATION};
+use flagship_types::parse_duration;
 use kube::ResourceExt;
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 use tracing::Instrument;
 
+use super::jobs::{DEFAULT_WAIT, JobWait};
 use super::{Preflight, next_event};
 use crate::api::happenings::{Happening, Teller};
 use crate::daemon::tasks::{AbortOnDrop, tell};
@@ -32,17 +34,36 @@ impl Preflight {
         let (this, happenings, progress) =
             (self.clone(), steps.happenings.clone(), steps.progress.subscribe());
         let (needs, requests) = (steps.node.events(), steps.node.events());
+        let mut job_wait = None;
+        self.read_job_wait(&object.borrow(), &mut job_wait, &happenings);
         self.read_overrides(&object.borrow_and_update(), &happenings);
         self.submit(PreflightInput::Enable).await;
         let task = async move {
             let overrides = async {
                 while object.changed().await.is_ok() {
+                    this.read_job_wait(&object.borrow(), &mut job_wait, &happenings);
                     this.read_overrides(&object.borrow_and_update(), &happenings);
                 }
             };
             tokio::join!(overrides, this.check_moves(needs, &happenings), this.answer(requests, progress));
         };
         AbortOnDrop(tokio::spawn(task.in_current_span()))
+    }
+
+    /// `known` is the value that was read last.
+    fn read_job_wait(&self, object: &MultiCluster, known: &mut Option<String>, happenings: &Teller) {
+        let value = object.annotations().get(FAILBACK_JOB_WAIT_ANNOTATION);
+        if value == known.as_ref() {
+            return;
+        }
+        *known = value.cloned();
+        let wait =
+            value.map_or(Ok(DEFAULT_WAIT), |value| parse_duration(value.trim())).unwrap_or_else(|error| {
+                let note = format!("{FAILBACK_JOB_WAIT_ANNOTATION} is ignored: {error}");
+                happenings.tell(Happening::warning("CommandRefused", note).event_only());
+                DEFAULT_WAIT
+            });
+        self.job_wait.send_replace(wait);
     }
 
     fn read_overrides(&self, object: &MultiCluster, happenings: &Teller) {
@@ -66,12 +87,25 @@ impl Preflight {
     async fn check_moves(&self, mut events: broadcast::Receiver<NodeEvent>, happenings: &Teller) {
         // By successor: retries must not flood the history.
         let mut reported = BTreeMap::new();
+        let (mut job_wait, mut reported_wait) = (JobWait::default(), None);
         loop {
             let PreflightEvent::Needed { id, to, reason } = next_event(&mut events).await else { continue };
             let result = self.run(&to, reason, Instant::now() + PREFLIGHT_TIMEOUT).await;
+            // Last, so that no Job starts during the other checks, and only a failback that could happen waits.
+            if reason == ResignReason::Handover
+                && result.is_ok()
+                && let Some(refusal) = self.wait_for_jobs(&mut job_wait).await
+            {
+                if reported_wait.replace(refusal.clone()).as_ref() != Some(&refusal) {
+                    happenings.tell(Happening::normal("FailbackWaitsForJobs", refusal.clone()).event_only());
+                }
+                self.submit(PreflightInput::Done { id, refusal: Some(refusal) }).await;
+                continue;
+            }
             match &result {
                 Ok(warnings) => {
                     reported.clear();
+                    reported_wait = None;
                     if !warnings.is_empty() {
                         happenings
                             .tell(Happening::warning("PreflightWarning", warnings.join("; ")).event_only());

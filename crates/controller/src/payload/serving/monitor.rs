@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_node::{AscentReason, Command, Diagnosis, Directive, ElectionInput, Snapshot};
+use flagship_node::{AscentReason, Command, Diagnosis, Directive, ElectionInput, Snapshot, wall_ms};
 use flagship_payload::{ApiError, Availability, ObjectId, PodReason, Workload, WorkloadCache};
 use flagship_types::{Role, Term};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::daemon::tasks::amend;
 use crate::payload::progress::{Activity, Target, Validity};
 use crate::payload::serving::Report;
 use crate::payload::serving::ledger::{Ledger, Origin};
@@ -213,10 +214,13 @@ impl<'a> Monitor<'a> {
             Ok(workloads) => workloads?,
             Err(_) => {
                 unobserved(steps, Some("the API server is slow to answer".into()));
-                read.await?
+                (&mut read).await?
             }
         };
+        drop(read);
         self.read_at = Some(Instant::now());
+        let sizes = self.cache.replicas().map(|(id, replicas)| (steps.owner.key_of(id), replicas));
+        amend(&steps.checks.record, |record| record.observe_replicas(sizes, wall_ms()));
         Ok(())
     }
 

@@ -36,6 +36,12 @@ impl WorkloadCache {
         self.objects.keys().any(ObjectId::is_custom_resource)
     }
 
+    /// `spec.replicas` of the objects that were read last.
+    pub fn replicas(&self) -> impl Iterator<Item = (&ObjectId, u32)> {
+        let live = self.objects.iter().filter(|(_, live)| live["metadata"]["deletionTimestamp"].is_null());
+        live.filter_map(|(id, live)| Some((id, live["spec"]["replicas"].as_u64()?.try_into().ok()?)))
+    }
+
     /// The long-running workloads and custom resources of an inventory, and the workloads created for the latter.
     pub async fn read(
         &mut self,
