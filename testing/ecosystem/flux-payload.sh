@@ -57,6 +57,24 @@ eventually flagship switchover --to sheffield --dry-run
 k newyork annotate multicluster newyork kube-vip.io/ignore-preflight- >/dev/null
 for cluster in newyork sheffield; do k $cluster apply -f "$ROOT/deploy/extra/volumes.yaml" >/dev/null; done
 
+step "then that PVC is deleted in a move, and its successor gets its volume"
+flagship switchover --to sheffield >/dev/null
+eventually says '^True' condition sheffield Ready helmrelease/cache
+none newyork pvc cache
+eventually flagship switchover --to newyork
+eventually keeps "$data" newyork cache
+eventually says '^Delete$' k newyork get pv cache -o 'jsonpath={.spec.persistentVolumeReclaimPolicy}'
+eventually says '^True' condition newyork Ready helmrelease/cache
+
+step "a mark by its author needs no such permission"
+for cluster in newyork sheffield; do k $cluster delete -f "$ROOT/deploy/extra/volumes.yaml" >/dev/null; done
+yq -yi '.spec.commonMetadata.annotations["helm.sh/resource-policy"] = "keep"' git/apps/db/cache.yaml
+commit apps "Keep the cache"
+for cluster in newyork sheffield; do reconcile $cluster gitrepository/apps; done
+eventually says '^True UpgradeSucceeded' condition newyork Ready helmrelease/cache
+eventually leads newyork
+data=$(kept newyork)
+
 step "the successor waits for the pods of each, and the claims stay"
 for app in db queue cache; do hold_pods newyork $app; done
 begin_switchover sheffield
@@ -69,7 +87,7 @@ release_pods newyork queue
 waits_for_pod newyork sheffield cache
 release_pods newyork cache
 eventually leads sheffield
-none newyork pvc cache
+keeps "$data" newyork
 
 step "what suspended ones leave behind: workloads are deleted, a custom resource is left to people"
 k sheffield patch kustomization/db helmrelease/queue --type merge --patch '{"spec": {"suspend": true}}' >/dev/null
@@ -83,8 +101,6 @@ k sheffield patch helmrelease cache --type merge \
 k sheffield delete helmrelease cache --wait=false >/dev/null
 eventually leads newyork
 none sheffield deployments,pods
-eventually keeps "$data" newyork cache
-eventually says '^Delete$' k newyork get pv cache -o 'jsonpath={.spec.persistentVolumeReclaimPolicy}'
 k sheffield patch helmrelease cache --type merge --patch '{"metadata": {"finalizers": null}}' >/dev/null
 
 step "a leader that loses its lease ends the pods itself while Flux is down"
@@ -94,13 +110,10 @@ lose_lease newyork sheffield
 for controller in kustomize helm; do start_flux_controller newyork $controller; done
 eventually none newyork kustomizations,helmreleases,deployments,pods
 eventually stands_by newyork
-eventually none newyork pvc cache
-keeps "$(grep -v ^cache <<<"$data")" newyork
-says '^Retain$' k newyork get pv cache -o 'jsonpath={.spec.persistentVolumeReclaimPolicy}'
+keeps "$data" newyork
 for app in db queue cache; do ask never-twice $app; done
 
 step "the Namespace of a nested Kustomization would take a marked claim with it, and is warned of"
-k sheffield delete -f "$ROOT/deploy/extra/volumes.yaml" >/dev/null
 volumes sheffield shop/db
 mkdir git/apps/shop
 k sheffield create namespace shop --dry-run=client -o yaml >git/apps/shop/namespace.yaml
