@@ -144,7 +144,7 @@ pub(crate) async fn missing_secrets_are_named_with_their_severity(client: &kube:
     use Severity::{Fatal, Warning};
     let bench = Bench::new(client, "pt-secrets").await;
     let check = async |yaml: &str, expected: &[(Severity, &str)]| {
-        expect(&bench, &bench.cluster, yaml, expected).await
+        expect(&bench, &bench.cluster, yaml, expected).await;
     };
     let pod = "      imagePullSecrets: [{name: registry}]\n      volumes:\n      - {name: v, secret: {secretName: token}}\n";
     let ingress = "---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: web}, spec: {tls: [{secretName: \
@@ -184,7 +184,7 @@ fn pinned_pvc(name: &str, volume: &str) -> Value {
 pub(crate) async fn a_pvc_needs_the_volume_that_it_names(client: &kube::Client) {
     let bench = Bench::new(client, "pt-pinned").await;
     let check = async |yaml: &str, expected: &[(Severity, &str)]| {
-        expect(&bench, &bench.cluster, yaml, expected).await
+        expect(&bench, &bench.cluster, yaml, expected).await;
     };
     let (volumes, pvcs) =
         (cluster_scoped(&bench, "PersistentVolume"), bench.objects("v1", "PersistentVolumeClaim"));

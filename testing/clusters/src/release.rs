@@ -36,7 +36,7 @@ impl Flagship {
         let profile = if cfg!(debug_assertions) { "debug" } else { "release" };
         let kept = dir.join(format!("{commit}.{profile}"));
         if !kept.is_dir() {
-            build(&root, &commit, &dir, &dirs.build, &kept)
+            build(&root, commit, &dir, &dirs.build, &kept)
                 .with_context(|| format!("the daemon of commit {commit}"))?;
         }
         released(&kept)

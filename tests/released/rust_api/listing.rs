@@ -128,7 +128,7 @@ impl Listing {
                 self.add_derives(name, &item.attrs);
             }
             Item::Enum(item) => {
-                self.add_enum(name, item, &scope.with_generics(&item.generics).with_self(name))
+                self.add_enum(name, item, &scope.with_generics(&item.generics).with_self(name));
             }
             Item::Trait(item) => self.add_trait(name, item, &scope.with_generics(&item.generics)),
             Item::Type(item) => {

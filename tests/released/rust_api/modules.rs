@@ -232,7 +232,7 @@ impl Workspace {
             if let Target::Local(id) = &target {
                 match self.definitions.get(id) {
                     Some(Definition { public: true, item: Item::Mod(_) }) => {
-                        self.export(&id.path, &path, exports)
+                        self.export(&id.path, &path, exports);
                     }
                     Some(Definition { public: true, .. }) => {}
                     _ => continue,

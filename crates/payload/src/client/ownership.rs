@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::client::cluster::Cluster;
 use crate::client::permits::Permits;
 use crate::integrations;
+use crate::integrations::integration::Integration;
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::plan::object::PlannedObject;
@@ -147,7 +148,7 @@ const TOOLS: [&str; 3] = ["kubectl", "before-first-apply", "terraform"];
 
 /// Whether a tool wrote these fields for a person, and no controller.
 pub fn is_tool(entry: &ManagedFieldsEntry) -> bool {
-    let mut tools = TOOLS.iter().chain(integrations::all().flat_map(|one| one.deploys_as()));
+    let mut tools = TOOLS.iter().chain(integrations::all().flat_map(Integration::deploys_as));
     let name = entry.manager.as_deref().unwrap_or_default();
     entry.subresource.as_deref().unwrap_or_default().is_empty() && tools.any(|tool| name.starts_with(tool))
 }

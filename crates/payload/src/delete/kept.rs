@@ -51,7 +51,7 @@ impl Cluster {
             let address = addresses(&service).join(", ");
             match (look?, address.is_empty()) {
                 (Look::Stays(Stay::Data), true) => {
-                    effects.kept.push(format!("{id} (others have written keys)"))
+                    effects.kept.push(format!("{id} (others have written keys)"));
                 }
                 (Look::Stays(Stay::Data), false) => effects.kept.push(format!("{id} (address {address})")),
                 (Look::Live(_), false) => {

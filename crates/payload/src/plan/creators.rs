@@ -84,10 +84,10 @@ impl<'a> Creators<'a> {
             |name: &Value| secret(name.as_str().filter(|name| !name.is_empty()).unwrap_or(&id.name));
         match (id.group.as_str(), id.kind.as_str()) {
             ("", "Service") => {
-                self.certain.extend(SERVING_CERTIFICATE.map(|key| secret(text(&annotations[key]))))
+                self.certain.extend(SERVING_CERTIFICATE.map(|key| secret(text(&annotations[key]))));
             }
             ("", "Namespace") => {
-                self.certain.extend(CA_BUNDLES.map(|name| core_id("ConfigMap", &id.name, name)))
+                self.certain.extend(CA_BUNDLES.map(|name| core_id("ConfigMap", &id.name, name)));
             }
             ("apps", "StatefulSet") => {
                 let names = items(&spec["volumeClaimTemplates"]).map(|pvc| text(&pvc["metadata"]["name"]));
@@ -97,9 +97,8 @@ impl<'a> Creators<'a> {
             ("cert-manager.io", "Certificate") => self.certain.extend([secret(text(&spec["secretName"]))]),
             // With a manifest, the target may be of any kind.
             ("external-secrets.io", "ExternalSecret") if spec["target"]["manifest"].is_null() => {
-                if !matches!(text(&spec["target"]["creationPolicy"]), "Merge" | "None") {
-                    self.certain.insert(or_own_name(&spec["target"]["name"]));
-                }
+                let creates = !matches!(text(&spec["target"]["creationPolicy"]), "Merge" | "None");
+                self.certain.extend(creates.then(|| or_own_name(&spec["target"]["name"])));
             }
             ("bitnami.com", "SealedSecret") => {
                 self.certain.extend([secret(&id.name), or_own_name(&spec["template"]["metadata"]["name"])]);

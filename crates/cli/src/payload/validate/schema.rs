@@ -77,7 +77,7 @@ impl<'a> Validator<'a> {
             (Some("string"), Value::String(text)) => self.string(schema, text, path),
             (Some("integer"), Value::Number(number)) if number.is_i64() => self.integer(schema, value, path),
             (Some(_), _) => {
-                self.findings.add(path, format!("is {}: {}", describe(value), form(schema, value)))
+                self.findings.add(path, format!("is {}: {}", describe(value), form(schema, value)));
             }
         }
     }

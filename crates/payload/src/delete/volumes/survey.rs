@@ -263,7 +263,7 @@ impl Scene<'_> {
                     volume.annotations.insert(key, value);
                 }
                 Protection::Label(key) => {
-                    volume.label = Some(key).filter(|key| label(&pvc.metadata, key) != Some(DETACHED))
+                    volume.label = Some(key).filter(|key| label(&pvc.metadata, key) != Some(DETACHED));
                 }
                 Protection::Impossible => volume.deleted_with = Some(node.id.clone()),
             }
