@@ -1,15 +1,16 @@
 //! What cannot be recreated from the manifests survives moves, edits and adoption.
 
 use flagship_payload::Reach;
+use flagship_types::Term;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, Open, TIMEOUT, config_map, until};
+use crate::bench::{Bench, OPTIONS, Open, TIMEOUT, config_map, until};
 
 pub(crate) async fn keys_that_others_wrote_are_kept(client: &kube::Client) {
     let bench = Bench::new(client, "pt-keys").await;
     let yaml = "
-{apiVersion: v1, kind: Secret, metadata: {name: generated}}
+{apiVersion: v1, kind: Secret, metadata: {name: generated}, data: {key: ''}}
 ---
 {apiVersion: v1, kind: Secret, metadata: {name: patched}, stringData: {user: shop}}
 ---
@@ -34,6 +35,7 @@ pub(crate) async fn keys_that_others_wrote_are_kept(client: &kube::Client) {
     }
     let labelled = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "only-labelled", "labels": {"a": "b"}}});
     bench.write_as("backup", labelled).await;
+    bench.run(&yaml, 1).await;
     bench.delete_all().await.unwrap();
     assert_eq!(bench.names("Secret").await, ["by-label", "generated", "patched"]);
     assert_eq!(bench.names("ConfigMap").await, ["state"]);
@@ -81,6 +83,15 @@ pub(crate) async fn an_assigned_address_is_kept_unless_it_would_draw_traffic(cli
     let found = bench.cluster.discover(&bench.owner, Reach::default(), &inventory.kinds()).await.unwrap();
     assert!(found.leftovers.is_empty() && found.stayed.len() == 2, "a standby has no payload: {found:?}");
 
+    let kept = |annotations: Value| service(&services[0]) + &service(&("dropped-later", annotations));
+    for (yaml, left) in [(kept(json!({})), 2), (kept(services[3].1.clone()), 1)] {
+        let plan = bench.plan(&yaml, false).await.unwrap();
+        bench.cluster.prune_kept_services(&plan, true, &Open::new(1), TIMEOUT, &bench.tracker).await.unwrap();
+        assert_eq!(bench.names("Service").await.len(), left, "on a standby");
+    }
+    bench.run(&kept(json!({})), 2).await;
+    api.patch_status("dropped-later", &PatchParams::default(), &address).await.unwrap();
+    bench.delete_all().await.unwrap();
     bench.run(&service(&services[0]), 2).await;
     assert_eq!(bench.names("Service").await, ["assigned"]);
     let after = api.get("assigned").await.unwrap();
@@ -142,6 +153,24 @@ pub(crate) async fn a_rollout_restart_survives_adoption_and_force(client: &kube:
         }
         let live = bench.objects("apps/v1", "Deployment").get("web").await.unwrap();
         assert_eq!(live.data["spec"]["template"], restarted.data["spec"]["template"], "{manager} at {time}");
+    }
+    bench.delete_all().await.unwrap();
+}
+
+pub(crate) async fn a_carried_size_outlives_its_autoscaler(client: &kube::Client) {
+    let bench = Bench::new(client, "pt-size").await;
+    let web = |image: &str| web(&json!({"containers": [{"name": "web", "image": image}]}));
+    let hpa = json!({"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "web"},
+        "spec": {"maxReplicas": 5, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}}});
+    let plan = bench.plan(&format!("{}\n{hpa}", web("web:1")), false).await.unwrap();
+    let checked = bench.cluster.check(&plan, Term(1), false).await.unwrap();
+    let sizes = plan.objects().iter().map(|object| (bench.owner.key_of(&object.id), 3)).collect();
+    let sized = bench.cluster.with_initial_sizes(&plan, &checked, &sizes).await.unwrap();
+    bench.cluster.apply(&plan, &sized, &Open::new(1), Term(1), OPTIONS, &bench.tracker).await.unwrap();
+    for image in ["web:1", "web:2"] {
+        bench.run(&web(image).to_string(), 1).await;
+        let live = bench.objects("apps/v1", "Deployment").get("web").await.unwrap();
+        assert_eq!(live.data["spec"]["replicas"], 3, "{image}");
     }
     bench.delete_all().await.unwrap();
 }

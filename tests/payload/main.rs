@@ -56,10 +56,12 @@ fn payloads_on_a_real_control_plane() {
         case!(volumes::pvcs_at_any_depth_survive_both_stops_and_find_their_owner_again);
         case!(volumes::pvcs_below_unreadable_cluster_scoped_and_owning_parents_are_protected);
         case!(volumes::a_volume_whose_pvc_is_deleted_is_bound_again);
+        case!(volumes::an_operator_that_replaces_the_owners_holds_the_stop_until_the_volume_is_retained);
         case!(volumes::a_loss_that_cannot_be_prevented_is_an_obstacle);
         case!(kept::keys_that_others_wrote_are_kept);
         case!(kept::an_assigned_address_is_kept_unless_it_would_draw_traffic);
         case!(kept::configuration_is_pruned_after_its_last_pod);
+        case!(kept::a_carried_size_outlives_its_autoscaler);
         case!(kept::a_rollout_restart_survives_adoption_and_force);
         case!(edits::a_field_that_cannot_change_has_a_way_out);
         case!(edits::what_leaves_an_adopted_object_goes);

@@ -240,13 +240,7 @@ pub(crate) async fn pvcs_below_unreadable_cluster_scoped_and_owning_parents_are_
         .write_as("kro", pvc(json!({"name": "three", "labels": labels, "ownerReferences": owned_by(&app)})))
         .await;
 
-    let inner = client.clone();
-    let confined = tower::service_fn(move |mut request: http::Request<kube::client::Body>| {
-        request.headers_mut().insert("impersonate-user", "confined".parse().unwrap());
-        let inner = inner.clone();
-        async move { inner.send(request).await }
-    });
-    let cluster = Cluster::new(kube::Client::new(confined, "pt-hidden"), CALL_TIMEOUT, Arc::new(()));
+    let cluster = confined(client);
     let (owner, inventory) = (&admin.owner, admin.tracker.borrow().inventory.clone());
     let fatal = async || {
         let found = cluster.volumes_at_risk(owner, &inventory, VolumeAccess::DryRun).await.unwrap();
@@ -286,4 +280,55 @@ pub(crate) async fn pvcs_below_unreadable_cluster_scoped_and_owning_parents_are_
         );
         assert_ne!(metadata["labels"][part_of], "set");
     }
+}
+
+/// Acts as the user `confined`.
+fn confined(client: &kube::Client) -> Cluster {
+    let inner = client.clone();
+    let confined = tower::service_fn(move |mut request: http::Request<kube::client::Body>| {
+        request.headers_mut().insert("impersonate-user", "confined".parse().unwrap());
+        let inner = inner.clone();
+        async move { inner.send(request).await }
+    });
+    Cluster::new(kube::Client::new(confined, "default"), CALL_TIMEOUT, Arc::new(()))
+}
+
+pub(crate) async fn an_operator_that_replaces_the_owners_holds_the_stop_until_the_volume_is_retained(
+    client: &kube::Client,
+) {
+    let bench = bench(client, "pt-contested").await;
+    bench.run("{apiVersion: data.example.org/v1, kind: Store, metadata: {name: db, finalizers: [data.example.org/a]}}", 1).await;
+    let role =
+        json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"});
+    let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": "daemon"},
+        "roleRef": role, "subjects": [{"kind": "User", "name": "confined"}]});
+    bench.write_as("test", binding).await;
+    let stores = bench.objects(GROUP, "Store");
+    let owners = owned_by(&stores.get("db").await.unwrap());
+    bound(&bench, "operator", json!({"name": "data", "ownerReferences": owners})).await;
+    let (cluster, inventory) = (confined(client), bench.tracker.borrow().inventory.clone());
+    let found = cluster.volumes_at_risk(&bench.owner, &inventory, VolumeAccess::DryRun).await.unwrap();
+    assert!(
+        found.len() == 1 && found[0].severity == Severity::Warning && found[0].cause.contains("finalizer"),
+        "{found:?}"
+    );
+
+    let is_deleted = async || stores.get("db").await.unwrap().metadata.deletion_timestamp.is_some();
+    let operator = until("the resource is deleted", async || {
+        let is_deleted = is_deleted().await;
+        if !is_deleted {
+            let patch = json!({"apiVersion": "v1", "kind": PVC, "metadata": {"name": "data", "ownerReferences": owners}});
+            bench.write_as("operator", patch).await;
+        }
+        is_deleted
+    });
+    let stops = async {
+        let error =
+            cluster.delete_all(&bench.owner, &Open::new(1), TIMEOUT, &bench.tracker).await.unwrap_err();
+        assert!(error.to_string().contains("removes the protection") && !is_deleted().await, "{error}");
+        bench.delete_all().await.unwrap();
+    };
+    tokio::join!(operator, stops);
+    let volume = Api::<PersistentVolume>::all(client.clone()).get("pt-contested-data").await.unwrap();
+    assert_eq!(volume.spec.unwrap().persistent_volume_reclaim_policy.unwrap(), "Retain");
 }

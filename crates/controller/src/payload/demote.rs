@@ -22,6 +22,8 @@ use crate::replica::lease::ReplicaLeaseWatch;
 
 /// How long one round of removing leftovers waits; the caller goes on with the next.
 pub(crate) const CLEAR_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long one attempt waits for a provider to remove a load balancer.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the node has to call off a stop that a hook refused.
 const REFUSED_STOP: Duration = Duration::from_secs(1);
 
@@ -64,6 +66,9 @@ impl Steps {
         if !may_stop {
             // The node calls the stop off. If it cannot, the next step stops the payload all the same.
             return Next::Rest(REFUSED_STOP);
+        }
+        if pods.is_none() {
+            self.read_last_runs().await;
         }
         let began = Instant::now();
         let before = self.tracker.borrow().inventory.ids();
@@ -159,9 +164,24 @@ impl Steps {
             progress.stuck = None;
             progress.error = None;
         });
+        let failed = failed.or(Box::pin(self.prune_kept_services(target, overtaken)).await);
         let next = self.validate(target).await;
         // What is known was removed all the same. What could not be looked for may run beside the leader's payload.
         if failed.is_some() { Next::Retry } else { next }
+    }
+
+    /// Applies edits of the payload to the Services that a standby keeps. Returns why that failed.
+    async fn prune_kept_services(&self, target: &Target, overtaken: &CancellationToken) -> Option<String> {
+        if target.settings.suspend || self.tracker.borrow().kept_services().next().is_none() {
+            return None;
+        }
+        // The trial reports a payload that cannot be planned.
+        let plan = self.checks.plan(target).await.ok()?;
+        let (permits, prune) = (self.write_permits(overtaken), target.settings.apply.prune);
+        let pruned = self.cluster.prune_kept_services(&plan, prune, &permits, SERVICE_TIMEOUT, &self.tracker);
+        let error = overtaken.run_until_cancelled(pruned).await?.err()?;
+        warn!(%error, "cannot delete a kept Service yet");
+        Some(error.to_string())
     }
 
     /// How long pods may take to end that are not to be here while another member leads: in mode Quorum no longer than after

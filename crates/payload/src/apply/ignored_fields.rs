@@ -2,14 +2,15 @@
 //! back would be a fight that nobody wins.
 
 use flagship_k8s_api::APPLIED_ANNOTATION;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::DynamicObject;
 use serde_json::Value;
 
 use crate::apply::autoscaling::{has_initial_size, keep_initial_size};
 use crate::client::cluster::Cluster;
-use crate::client::ownership::RESTARTED_AT;
+use crate::client::ownership::{RESTARTED_AT, is_own};
+use crate::model::json::text;
 use crate::model::object::annotation;
 use crate::model::quantity::quantity;
 use crate::plan::Plan;
@@ -25,6 +26,8 @@ pub(crate) fn ignore_fields(
     scaled: bool,
 ) -> bool {
     let replicas = live.data.pointer("/spec/replicas");
+    // Also once the autoscaler is gone: its removal must not shrink the workload to one replica.
+    let scaled = scaled || body["spec"]["replicas"].is_null();
     if scaled && replicas.is_some() {
         keep_initial_size(live, body);
     }
@@ -40,7 +43,7 @@ pub(crate) fn ignore_fields(
     let newer =
         live.data.pointer(&restarted).filter(|live| time(Some(live)) > time(body.pointer(&restarted)));
     fields.push((&restarted, newer));
-    let mut ignored = object.restore_assigned(live, body);
+    let mut ignored = object.restore_assigned(live, body) | ignore_filled_keys(object, live, body);
     for (place, live) in fields {
         if let (Some(live), Some(field)) = (live, body.pointer_mut(place))
             && field != live
@@ -50,6 +53,24 @@ pub(crate) fn ignore_fields(
         }
     }
     ignore_ca_bundles(&live.data, body) || ignored
+}
+
+/// An empty value in a Secret is a placeholder once somebody else has filled it in.
+fn ignore_filled_keys(object: &PlannedObject, live: &DynamicObject, body: &mut Value) -> bool {
+    let Some(data) =
+        body.get_mut("data").and_then(Value::as_object_mut).filter(|_| object.id.is("", "Secret"))
+    else {
+        return false;
+    };
+    let others = || live.metadata.managed_fields.iter().flatten().filter(|entry| !is_own(entry));
+    let is_filled = |key: &str| {
+        let wrote = |fields: &FieldsV1| fields.0["f:data"][format!("f:{key}")].is_object();
+        !text(&live.data["data"][key]).is_empty()
+            && others().filter_map(|entry| entry.fields_v1.as_ref()).any(wrote)
+    };
+    let before = data.len();
+    data.retain(|key, value| !(text(value).is_empty() && is_filled(key)));
+    data.len() < before
 }
 
 impl Cluster {

@@ -14,7 +14,6 @@ use crate::model::error::{ApiError, DeleteError, permitted};
 use crate::model::json::{is_finished, items, text};
 use crate::model::object::ObjectId;
 use crate::model::pod_template::{configs_of, pod_template, runs_something};
-use crate::model::retention::Stay;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
 
@@ -30,8 +29,7 @@ impl Cluster {
     ) -> Result<usize, DeleteError> {
         // A Service that was kept for its address may have left the payload meanwhile.
         tracker.send_if_modified(|progress| {
-            let kept = progress.stayed.iter().filter(|(id, why)| id.is("", "Service") && **why == Stay::Data);
-            let stale: Vec<_> = kept.map(|(id, _)| id.clone()).filter(|id| !plan.contains(id)).collect();
+            let stale: Vec<_> = progress.kept_services().filter(|id| !plan.contains(id)).cloned().collect();
             stale.iter().for_each(|id| progress.inventory.insert(id.clone(), unverified()));
             !stale.is_empty()
         });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::ObjectState;
+use flagship_k8s_api::{ObjectState, TERM_ANNOTATION};
 use flagship_types::{Denied, Purpose, Term};
 use serde_json::Value;
 
@@ -225,7 +225,7 @@ impl Cluster {
         let mut body = object.body(job.term);
         if let Some(mut ignored) = verdict.body {
             // What others decide stays as it is; the term is the new one.
-            ignored["metadata"]["annotations"] = body["metadata"]["annotations"].take();
+            ignored["metadata"]["annotations"][TERM_ANNOTATION] = job.term.to_string().into();
             body = ignored;
         }
         if let Some(replicas) = job.checked.initial_sizes.get(&object.id).filter(|_| uid.is_none()) {

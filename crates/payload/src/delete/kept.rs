@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flagship_k8s_api::ObjectState;
+use flagship_k8s_api::{DELETION_ANNOTATION, ObjectState};
 use flagship_types::Purpose;
 
 use crate::client::cluster::{Cluster, concurrently};
@@ -16,6 +16,7 @@ use crate::model::load_balancer::{addresses, draws_traffic};
 use crate::model::object::{GroupKind, ObjectId};
 use crate::model::owner::{Owner, Reach};
 use crate::model::retention::Stay;
+use crate::plan::Plan;
 
 /// What a move would do with the objects that cannot be recreated as they are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -93,12 +94,64 @@ impl Cluster {
                 inventory.insert(ObjectId::new("", "Service", &namespace, &name), unverified());
             }
         }
+        self.delete_services(inventory, owner, permits, timeout).await
+    }
+
+    /// For a standby: deletes the kept Services that an edit has made to go with a move, and with `prune` those that have left
+    /// the payload. Their ports and their quota may be needed.
+    ///
+    /// # Errors
+    /// As [`Self::delete_all`].
+    pub async fn prune_kept_services(
+        &self,
+        plan: &Plan,
+        prune: bool,
+        permits: &dyn Permits,
+        timeout: Duration,
+        tracker: &Tracker,
+    ) -> Result<(), DeleteError> {
+        let goes = |id: &ObjectId| match plan.objects().iter().find(|object| object.id == *id) {
+            None => prune,
+            Some(object) if object.retention().is_some() => false,
+            Some(object) => {
+                let manifest = object.manifest();
+                manifest["spec"]["type"] != "LoadBalancer"
+                    || draws_traffic(&manifest).is_some()
+                    || manifest["metadata"]["annotations"][DELETION_ANNOTATION].is_string()
+            }
+        };
+        let mut inventory = Inventory::default();
+        let stale: Vec<_> = tracker.borrow().kept_services().filter(|id| goes(id)).cloned().collect();
+        stale.iter().for_each(|id| inventory.insert(id.clone(), unverified()));
+        self.delete_services(inventory, plan.owner(), permits, timeout).await?;
+        tracker.send_if_modified(|progress| {
+            progress.stayed.retain(|id, _| !stale.contains(id));
+            !stale.is_empty()
+        });
+        Ok(())
+    }
+
+    /// With a tracker of its own: these Services do not mean that the payload is here.
+    async fn delete_services(
+        &self,
+        inventory: Inventory,
+        owner: &Owner,
+        permits: &dyn Permits,
+        timeout: Duration,
+    ) -> Result<(), DeleteError> {
         let ids = inventory.ids();
         let tracker = Tracker::new(Progress { inventory, ..Progress::default() });
         let deletion =
             Deletion { timeout: Some(timeout), ..Deletion::new(self, permits, Purpose::Delete, &tracker) };
         let deletion = Deletion { keeps_addresses: false, ..deletion };
         Box::pin(deletion.delete_resources(&Vec::from_iter(&ids), owner)).await.map(drop)
+    }
+}
+
+impl Progress {
+    /// The Services that were kept for their address.
+    pub fn kept_services(&self) -> impl Iterator<Item = &ObjectId> {
+        self.stayed.iter().filter(|(id, why)| id.is("", "Service") && **why == Stay::Data).map(|(id, _)| id)
     }
 }
 

@@ -74,7 +74,7 @@ impl ApiError {
             return Self::Transport { verb, what, message: causes.chars().take(MAX_MESSAGE_CHARS).collect() };
         };
         let hint = match (status.code, verb) {
-            _ if status.message.contains(FENCING_MARK) => "",
+            _ if status.message.contains(FENCING_MARK) || status.message.contains("exceeded quota") => "",
             (401, _) => {
                 "; check the token or certificate in the kubeconfig or ServiceAccount that it is asked with"
             }

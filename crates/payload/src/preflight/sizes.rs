@@ -13,7 +13,7 @@ use crate::preflight::demand::Demand;
 use crate::preflight::obstacle::{Obstacle, Severity};
 
 /// How long a slow API server may delay a promotion in each of the two steps. They usually take a few requests.
-const BUDGET: Duration = Duration::from_secs(5);
+const BUDGET: Duration = Duration::from_secs(2);
 /// Replicas above the minimum are given up in this many steps.
 const STEPS: u32 = 4;
 
@@ -65,11 +65,11 @@ impl Cluster {
     }
 
     async fn bounded<'a>(&self, plan: &Plan, object: &'a PlannedObject, replicas: u32) -> Option<Wanted<'a>> {
-        // `replicas: 0` in the manifest switches an HPA off, and the leader had left it so.
-        if replicas == 0 && object.replicas() == Some(0) {
+        let bounds = tokio::time::timeout(BUDGET, self.replica_bounds(plan, &object.id)).await.ok()??;
+        // `replicas: 0` in the manifest switches an HPA off. KEDA scales up from there.
+        if object.replicas() == Some(0) && (replicas == 0 || *bounds.start() > 0) {
             return None;
         }
-        let bounds = tokio::time::timeout(BUDGET, self.replica_bounds(plan, &object.id)).await.ok()??;
         let replicas = replicas.clamp(*bounds.start(), *bounds.end());
         Some(Wanted { object, min: (*bounds.start()).max(1).min(replicas), replicas })
     }

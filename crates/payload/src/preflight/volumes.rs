@@ -5,7 +5,7 @@ use flagship_types::Purpose;
 use kube::api::{Patch, PatchParams};
 use serde_json::Value;
 
-use super::obstacle::{Check, Obstacle};
+use super::obstacle::{Check, Obstacle, Severity};
 use crate::client::cluster::Cluster;
 use crate::delete::deletion::Deletion;
 use crate::delete::kept::unverified;
@@ -118,10 +118,11 @@ async fn obstacle(
     }
     let is_renamed = volume.has_generated_name && volume.is_of_custom_resource();
     // A PVC without a volume has no data.
-    if !(is_renamed || volume.deleted_with.is_some()) || deletion.bound_volume(id).await?.is_none() {
+    let parent = volume.deleted_with.as_ref().or(volume.finalized_by.as_ref());
+    if !(is_renamed || parent.is_some()) || deletion.bound_volume(id).await?.is_none() {
         return Ok(None);
     }
-    let Some(parent) = volume.deleted_with.as_ref().filter(|_| !is_renamed) else {
+    let Some(parent) = parent.filter(|_| !is_renamed) else {
         let cause =
             format!("{id} has a generated name, so the payload would get an empty volume when it returns");
         return found(cause, "give the PVC a fixed name, or put it into the payload itself");
@@ -138,6 +139,13 @@ async fn obstacle(
     };
     if may_retain {
         return Ok(None);
+    }
+    if volume.deleted_with.is_none() {
+        let cause = format!(
+            "the operator of {parent} may delete {id} in its finalizer, and the daemon may not retain the volume"
+        );
+        let remedy = "apply deploy/extra/volumes.yaml, unless that operator leaves its PVCs";
+        return Ok(Some(Obstacle::new(Check::Volumes, cause, remedy).at_most(Severity::Warning)));
     }
     let cause =
         format!("{id} would be deleted with {parent}, and the daemon may not retain its PersistentVolume");

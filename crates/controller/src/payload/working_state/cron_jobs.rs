@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use k8s_openapi::Resource;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::api::ListParams;
 use kube::runtime::watcher::{Config, Event};
 use kube::{Api, ResourceExt};
 use tokio::sync::watch;
@@ -61,6 +62,20 @@ pub(super) async fn observe(steps: &Steps) {
                 Ok(Event::Init | Event::InitDone) | Err(_) => {}
             },
             Ok(()) = tracked.changed() => {}
+        }
+    }
+}
+
+/// Reads the CronJobs once, before a planned stop deletes them: their watch may be broken, and have missed a run.
+pub(super) async fn read(steps: &Steps) {
+    let known = steps.checks.record.borrow().cron_jobs.clone();
+    let namespaces: BTreeSet<_> = known.values().map(|cron_job| &cron_job.id.namespace).collect();
+    let params = ListParams::default().labels(&format!("{MULTICLUSTER_LABEL}={}", steps.owner.label()));
+    for namespace in namespaces {
+        let api = Api::<CronJob>::namespaced(steps.cluster.client().clone(), namespace);
+        for live in api.list(&params).await.into_iter().flatten() {
+            let directive = steps.node.directive().borrow().clone();
+            note(steps, &live, live.metadata.deletion_timestamp.is_some(), &directive);
         }
     }
 }

@@ -22,6 +22,8 @@ use crate::payload::step::Steps;
 
 /// How long the release of the lead waits for a lagging watch to report the CronJobs' last runs.
 const FINAL_STATE: Duration = Duration::from_millis(500);
+/// How long a planned stop waits for its own read of the CronJobs.
+const LAST_READ: Duration = Duration::from_secs(2);
 /// The least time between two trials that edits of a source cause.
 const TRIAL_PAUSE: Duration = Duration::from_secs(2);
 
@@ -71,6 +73,11 @@ fn held_term(directive: &Directive) -> Option<Term> {
 }
 
 impl Steps {
+    /// Brings the state up to date before a planned stop.
+    pub(crate) async fn read_last_runs(&self) {
+        let _ = tokio::time::timeout(LAST_READ, Box::pin(cron_jobs::read(self))).await;
+    }
+
     /// Waits until the state of a deleted payload is queued on the links, ahead of the release. Names the runs that the
     /// stop cut short, including those that began after the preflight.
     pub(crate) async fn send_final_state(&self, term: Term) {

@@ -13,7 +13,7 @@ use super::survey::Volume;
 use crate::client::cluster::concurrently;
 use crate::delete::deletion::Deletion;
 use crate::model::catalog::resource_of;
-use crate::model::error::{ApiError, DeleteError};
+use crate::model::error::{ApiError, DeleteError, Stuck};
 use crate::model::json::text;
 use crate::model::object::{ObjectId, is_dns_name, metadata_of, owner_id, owner_reference};
 use crate::model::observer::Verb;
@@ -22,8 +22,9 @@ use crate::plan::adapt::gives_up_claims;
 
 /// Surveys in one attempt: a PVC may change between the survey and its patch.
 const MAX_PASSES: usize = 5;
-/// A reconcile that was under way may overwrite a label, so it is read again this much later.
-const CONFIRM_AFTER: Duration = Duration::from_millis(200);
+/// A controller may undo a patch, so the PVC is read again this much later; sooner if the stop has a deadline.
+const CONFIRM_AFTER: Duration = Duration::from_secs(1);
+const URGENT_CONFIRM_AFTER: Duration = Duration::from_millis(200);
 /// How long a stop waits for a write that is only a precaution, and how long if it has a deadline.
 const PRECAUTION: Duration = Duration::from_secs(5);
 const URGENT_PRECAUTION: Duration = Duration::from_millis(250);
@@ -60,6 +61,7 @@ impl Deletion<'_> {
     /// Must succeed before these objects are deleted.
     pub(crate) async fn protect_volumes(&self, ids: &[&ObjectId], owner: &Owner) -> Result<(), Unprotected> {
         let label = &owner.label();
+        let mut anchored = BTreeSet::new();
         for pass in 1..=MAX_PASSES {
             let survey = Box::pin(self.survey(ids, owner)).await?;
             if let Some(error) = survey.refusal.filter(|_| survey.pvcs.is_empty()) {
@@ -73,14 +75,22 @@ impl Deletion<'_> {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .extend(namespaces.map(|id| id.namespace.clone()));
-            let writes = survey
-                .volumes
-                .iter()
-                .map(|volume| async move { (volume, self.protect(volume, label).await) });
-            let (mut again, mut failed) = (false, None::<Unprotected>);
+            let writes = survey.volumes.iter().map(|volume| {
+                let is_contested = volume.needs_anchor() && anchored.contains(&volume.id);
+                async move {
+                    match is_contested {
+                        true => (volume, self.retain_instead(volume, label).await),
+                        false => (volume, self.protect(volume, label).await),
+                    }
+                }
+            });
+            let (mut again, mut confirms, mut failed) = (false, false, None::<Unprotected>);
             for (volume, written) in concurrently(writes.collect()).await {
                 match written {
-                    Ok(()) => again |= volume.label.is_some(),
+                    Ok(()) => {
+                        let is_new = volume.needs_anchor() && anchored.insert(volume.id.clone());
+                        confirms |= volume.label.is_some() || (is_new && volume.is_of_custom_resource());
+                    }
                     Err(DeleteError::Api(error)) if error.code() == 409 && pass < MAX_PASSES => again = true,
                     Err(DeleteError::Api(error))
                         if self.cluster.accepts_volume_loss && !error.is_transient() =>
@@ -93,11 +103,12 @@ impl Deletion<'_> {
                     }
                 }
             }
-            if !again || pass == MAX_PASSES {
+            if !(again || confirms) || pass == MAX_PASSES {
                 return failed.map_or(Ok(()), Err);
             }
-            if survey.volumes.iter().any(|volume| volume.label.is_some()) {
-                tokio::time::sleep(CONFIRM_AFTER).await;
+            if confirms {
+                tokio::time::sleep(if self.pods.is_some() { URGENT_CONFIRM_AFTER } else { CONFIRM_AFTER })
+                    .await;
             }
         }
         Ok(())
@@ -138,6 +149,28 @@ impl Deletion<'_> {
             }
         }
         Ok(())
+    }
+
+    /// For a PVC whose operator replaces the owner references, and so removes the anchor: only its volume can be saved.
+    async fn retain_instead(&self, volume: &Volume, label: &str) -> Result<(), DeleteError> {
+        let retain = async {
+            let Some((id, patch)) = self.retain_patch(volume, label).await? else { return Ok(()) };
+            self.merge_patch(&id, &patch).await
+        };
+        match Box::pin(retain).await {
+            Err(DeleteError::Api(error)) if !error.is_transient() && !self.cluster.accepts_volume_loss => {
+                let what = format!(
+                    "the owner of {} (its operator removes the protection: apply deploy/extra/volumes.yaml, or override the \
+                     preflight check volumes to accept the loss)",
+                    volume.id
+                );
+                Err(DeleteError::Stuck {
+                    stuck: vec![Stuck { what, finalizers: Vec::new() }],
+                    waited: self.begin.elapsed(),
+                })
+            }
+            other => other,
+        }
     }
 
     /// A precaution that fails or is slow does not hold up the stop: the payload would run twice for nothing.

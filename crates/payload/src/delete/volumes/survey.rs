@@ -43,6 +43,8 @@ pub(crate) struct Volume {
     pub(crate) label: Option<&'static str>,
     /// The resource or Namespace that takes it along however it is marked.
     pub(crate) deleted_with: Option<ObjectId>,
+    /// A resource above it whose operator has a finalizer, and may delete it there.
+    pub(crate) finalized_by: Option<ObjectId>,
     /// Its successor would have another name.
     pub(crate) has_generated_name: bool,
 }
@@ -250,6 +252,7 @@ impl Scene<'_> {
             is_collected: !pvc.owners().is_empty() && (parent.is_some() || guess.is_some()),
             annotations: integrations::all().filter_map(|one| one.prune_protection(&pvc.metadata)).collect(),
             needs_annotation: false,
+            finalized_by: lineage.iter().find(|node| self.has_finalizer(node)).map(|node| node.id.clone()),
             label: None,
             deleted_with: namespace.map(|(_, namespace)| owner_id(namespace, "").0),
             has_generated_name: parent.is_some() && pvc.metadata.generate_name.is_some()
@@ -309,6 +312,18 @@ impl Scene<'_> {
         };
         let near = self.resources.iter().filter(|(id, _)| id.namespace == pvc.id.namespace);
         near.map(|(id, metadata)| Parent { id, metadata }).find(may_be_its)?.metadata.uid.as_deref()
+    }
+
+    /// What the finalizer of a tracked resource does is known.
+    fn has_finalizer(&self, node: &Node) -> bool {
+        let root = self.resources.iter().find(|(id, _)| **id == node.id).map(|(_, metadata)| metadata);
+        let metadata = root.or(self.walk.object(&node.uid).map(|object| &object.metadata));
+        let is_composite = self.walk.lineage(&node.uid).nth(1).is_some_and(|above| above.tracking.is_some())
+            && node.id.namespace.is_empty();
+        node.id.is_custom_resource()
+            && node.tracking.is_none()
+            && !is_composite
+            && metadata.is_some_and(|metadata| metadata.finalizers.iter().flatten().next().is_some())
     }
 
     /// Whether a name contains something of this node that its successor will not have.
