@@ -62,6 +62,8 @@ pub(crate) async fn update_prune_drift_conflict_and_resume(client: &kube::Client
         "with force it would be taken over"
     );
 
+    // With somebody else's key it would be kept.
+    maps.patch("a", &other, &Patch::Merge(json!({"data": {"more": null}}))).await.unwrap();
     let found = bench.cluster.discover_owned(&bench.owner, Reach::default(), &plan.kinds()).await.unwrap();
     assert_eq!(found.ids(), bench.tracker.borrow().inventory.ids(), "a lost status is found again by label");
     assert_eq!(bench.delete_all().await, Ok(2));

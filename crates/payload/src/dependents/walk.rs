@@ -17,7 +17,7 @@ use crate::integrations::{is_parent_kind, tracking};
 use crate::model::catalog::resource_of;
 use crate::model::error::ApiError;
 use crate::model::object::{GroupKind, ObjectId, is_dns_name, label, owner_id};
-use crate::model::stage::is_custom_resource;
+use crate::model::stage::{Stage, is_custom_resource};
 use crate::plan::retention::retention;
 
 /// Groups and kinds.
@@ -272,21 +272,28 @@ impl Walk {
         };
         let mut lists = Vec::new();
         for (kind, namespace) in &wanted {
-            let Some(served) = catalog.preferred(kind).filter(|served| served.namespaced) else { continue };
+            let resource = match catalog.preferred(kind) {
+                Some(served) if served.namespaced => served.resource.clone(),
+                // Incomplete discovery must not hide pods.
+                None if Stage::of(kind) == Stage::Workload => {
+                    resource_of(&catalog, &ObjectId::new(&kind.group, &kind.kind, "", ""), "v1")
+                }
+                _ => continue,
+            };
             // Without a parent in the namespace only the label can tell.
             let has_parent = self.nodes().any(|node| node.id.namespace == *namespace);
             let selector = self.label.as_ref().filter(|_| !has_parent);
             let selector = selector.map(|label| format!("{MULTICLUSTER_LABEL}={label}"));
             lists.push(async move {
-                let list = cluster.list_metadata(&served.resource, namespace, selector.as_deref()).await;
-                (kind, &served.resource.version, namespace, list)
+                let list = cluster.list_metadata(&resource, namespace, selector.as_deref()).await;
+                (kind, resource.version, namespace, list)
             });
         }
         for (kind, version, namespace, list) in concurrently(lists).await {
             match list {
                 Ok(items) => {
                     let objects =
-                        items.into_iter().map(|item| object(kind, version, namespace, item.metadata));
+                        items.into_iter().map(|item| object(kind, &version, namespace, item.metadata));
                     self.run.objects.extend(objects.map(|object| (object.uid().to_owned(), object)));
                 }
                 Err(error) if error.code() == 404 => {}

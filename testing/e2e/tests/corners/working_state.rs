@@ -292,3 +292,34 @@ fn a_failback_waits_for_jobs_and_other_moves_name_them() {
         shows(&user, &events("sheffield"), "the move cuts short Job default/report-now").await
     });
 }
+
+#[test]
+fn a_standby_keeps_an_address_until_the_service_or_the_multicluster_goes() {
+    let service = |name: &str| {
+        object(
+            "v1",
+            "Service",
+            name,
+            &json!({"type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80}]}),
+        )
+    };
+    let objects = [deployment("web"), service("front"), service("old")];
+    e2e(
+        "a_standby_keeps_an_address_until_the_service_or_the_multicluster_goes",
+        fleet(&objects),
+        async |world| {
+            let (user, newyork, _) = start(world).await?;
+            let address = r#"--subresource status --type merge -p '{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.7"}]}}}'"#;
+            kubectl(&user, "newyork", &format!("patch service front old {address}")).await?;
+            let said = user.types("flagship switchover --to sheffield --dry-run").await?;
+            ensure!(said.contains("Service default/front (address 192.0.2.7)"), "{said}");
+            user.types("flagship switchover --to sheffield").await?;
+            kubectl(&user, "newyork", "get service front old").await?;
+            set_payload(newyork, &objects[..2]).await?;
+            shows(&user, "kubectl --context newyork get service old", "NotFound").await?;
+            kubectl(&user, "newyork", "get service front").await?;
+            newyork.delete().await?;
+            shows(&user, "kubectl --context newyork get service front", "NotFound").await
+        },
+    );
+}
