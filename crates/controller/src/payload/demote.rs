@@ -15,7 +15,7 @@ use crate::api::happenings::Happening;
 use crate::api::lists::{names, objects};
 use crate::daemon::ports::PayloadResult;
 use crate::payload::discovery;
-use crate::payload::progress::{Activity, Target};
+use crate::payload::progress::{Activity, Target, Validity};
 use crate::payload::step::{Next, Steps};
 use crate::payload::write_permit::{DeletePermits, WritePermits};
 use crate::replica::lease::ReplicaLeaseWatch;
@@ -164,24 +164,36 @@ impl Steps {
             progress.stuck = None;
             progress.error = None;
         });
-        let failed = failed.or(Box::pin(self.prune_kept_services(target, overtaken)).await);
         let next = self.validate(target).await;
+        let was_answered = self.unanswered.lock().unwrap_or_else(PoisonError::into_inner).is_none();
+        if was_answered && Box::pin(self.prune_kept_services(target, overtaken)).await {
+            return Next::Retry;
+        }
         // What is known was removed all the same. What could not be looked for may run beside the leader's payload.
         if failed.is_some() { Next::Retry } else { next }
     }
 
-    /// Applies edits of the payload to the Services that a standby keeps. Returns why that failed.
-    async fn prune_kept_services(&self, target: &Target, overtaken: &CancellationToken) -> Option<String> {
-        if target.settings.suspend || self.tracker.borrow().kept_services().next().is_none() {
-            return None;
+    /// Applies edits of the payload to the Services that a standby keeps. Returns whether to repeat the trial.
+    async fn prune_kept_services(&self, target: &Target, overtaken: &CancellationToken) -> bool {
+        // A mistaken edit must not cost an address. But the kept Service may hold the port or the quota that is lacking.
+        let is_sound = match self.validity() {
+            Validity::Valid => true,
+            Validity::Invalid { message, .. } => ["already allocated", "exceeded quota", "ResourceQuota"]
+                .iter()
+                .any(|text| message.contains(text)),
+            Validity::Unknown => false,
+        };
+        let kept = || self.tracker.borrow().kept_services().count();
+        let before = kept();
+        if target.settings.suspend || !is_sound || before == 0 {
+            return false;
         }
-        // The trial reports a payload that cannot be planned.
-        let plan = self.checks.plan(target).await.ok()?;
+        let Ok(plan) = self.checks.plan(target).await else { return false };
         let (permits, prune) = (self.write_permits(overtaken), target.settings.apply.prune);
         let pruned = self.cluster.prune_kept_services(&plan, prune, &permits, SERVICE_TIMEOUT, &self.tracker);
-        let error = overtaken.run_until_cancelled(pruned).await?.err()?;
+        let Some(Err(error)) = overtaken.run_until_cancelled(pruned).await else { return kept() != before };
         warn!(%error, "cannot delete a kept Service yet");
-        Some(error.to_string())
+        true
     }
 
     /// How long pods may take to end that are not to be here while another member leads: in mode Quorum no longer than after

@@ -27,7 +27,7 @@ pub(crate) fn ignore_fields(
 ) -> bool {
     let replicas = live.data.pointer("/spec/replicas");
     // Also once the autoscaler is gone: its removal must not shrink the workload to one replica.
-    let scaled = scaled || body["spec"]["replicas"].is_null();
+    let scaled = scaled || (body["spec"]["replicas"].is_null() && replicas.is_some_and(|count| *count != 0));
     if scaled && replicas.is_some() {
         keep_initial_size(live, body);
     }

@@ -215,6 +215,11 @@ impl Cluster {
                     found.stayed.insert(id, why);
                     continue;
                 }
+                // A provider may take minutes to remove a load balancer, and nothing of it runs.
+                if id.is("", "Service") && metadata.deletion_timestamp.is_some() {
+                    found.stayed.insert(id, Stay::Held);
+                    continue;
+                }
                 match self.keeps_address(&id, &metadata).await {
                     Ok(false) => {}
                     Ok(true) => {

@@ -315,6 +315,10 @@ fn a_standby_keeps_an_address_until_the_service_or_the_multicluster_goes() {
             ensure!(said.contains("Service default/front (address 192.0.2.7)"), "{said}");
             user.types("flagship switchover --to sheffield").await?;
             kubectl(&user, "newyork", "get service front old").await?;
+            let mut mistaken = objects.clone();
+            mistaken[1]["spec"]["type"] = "Loadbalancer".into();
+            set_payload(newyork, &mistaken).await?;
+            world.condition("newyork", "Stalled", "True", "PayloadRefused").await?;
             set_payload(newyork, &objects[..2]).await?;
             shows(&user, "kubectl --context newyork get service old", "NotFound").await?;
             kubectl(&user, "newyork", "get service front").await?;

@@ -76,7 +76,8 @@ impl Deletion<'_> {
                 .unwrap_or_else(PoisonError::into_inner)
                 .extend(namespaces.map(|id| id.namespace.clone()));
             let writes = survey.volumes.iter().map(|volume| {
-                let is_contested = volume.needs_anchor() && anchored.contains(&volume.id);
+                let is_contested =
+                    volume.needs_anchor() && (anchored.contains(&volume.id) || volume.was_anchored(label));
                 async move {
                     match is_contested {
                         true => (volume, self.retain_instead(volume, label).await),
@@ -276,6 +277,12 @@ impl Deletion<'_> {
 impl Volume {
     fn needs_anchor(&self) -> bool {
         self.is_collected && !self.metadata.owner_references.iter().flatten().any(is_anchor)
+    }
+
+    /// Whether an earlier attempt of this stop has anchored it against an operator.
+    fn was_anchored(&self, label: &str) -> bool {
+        let recorded = Record::of(&self.metadata, label).map(|record| record.parents).unwrap_or_default();
+        self.is_of_custom_resource() && self.parents.iter().any(|parent| recorded.contains(parent))
     }
 
     /// Whether it would be deleted without its patch.
