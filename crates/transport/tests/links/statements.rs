@@ -173,9 +173,9 @@ async fn a_build_of_protocol_1_is_sent_what_it_knows() {
         let frames = stream::iter([hello_frame(&theirs)]).chain(stream::pending()).boxed();
         let mut peer = RawPeer::open(&a, &dir, "anything.flagship", frames).await.unwrap();
         let (link, up, _) = a.up().await;
-        assert_eq!(up.protocol, protocol_max.min(3));
+        assert_eq!(up.protocol, protocol_max.min(4));
         let Some(Incoming::Hello(ours)) = peer.next().await else { panic!("no Hello") };
-        assert_eq!((ours.protocol_min, ours.protocol_max), (1, 3));
+        assert_eq!((ours.protocol_min, ours.protocol_max), (1, 4));
         let own = signed_by(&a, "newyork");
         let new = [
             Message::Delta { records: vec![own.clone()], accusations: Vec::new() },
