@@ -36,7 +36,8 @@ pub(crate) fn comparable(object: &Value) -> Value {
 }
 
 fn forget_own_marks(map: &mut Map<String, Value>) {
-    map.retain(|key, _| !key.starts_with(OWN));
+    // The second is the protection from Argo CD's pruning.
+    map.retain(|key, value| !key.starts_with(OWN) && value != "Prune=false,Delete=false,By=flagship");
 }
 
 fn is_empty(value: &Value) -> bool {
