@@ -31,6 +31,7 @@ const OTHER_WORDS: &[&str] = &[
     "PersistentVolume",
     "Namespace",
     "Pod",
+    "ResourceQuota",
     "Service",
     "StorageClass",
     "Resumed",

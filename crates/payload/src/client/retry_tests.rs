@@ -133,8 +133,8 @@ async fn only_the_rejected_request_is_repeated_and_each_write_has_its_own_permit
         assert_eq!(bench.apply(100).await, Ok(100), "{code}");
         assert_eq!(bench.cluster.delete_all(&owner(), &bench, CALL_TIMEOUT, &bench.tracker).await, Ok(100));
         let server = bench.server.lock().unwrap();
-        // Discovery, then get, dry run, apply, get and delete for each object.
-        assert_eq!(server.requests - server.rejections, 2 + 500, "{code}");
+        // Discovery, then get, dry run, apply, get and delete for each object, and one list of labelled pods.
+        assert_eq!(server.requests - server.rejections, 2 + 500 + 1, "{code}");
         assert!(server.writes > 200);
         assert_eq!(bench.permits.load(Ordering::Relaxed), server.writes);
     }
