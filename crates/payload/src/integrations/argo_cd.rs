@@ -59,13 +59,17 @@ impl Integration for ArgoCd {
         if !id.is(GROUP, "Application") {
             return Vec::new();
         }
-        let (destination, automated) = (&manifest["spec"]["destination"], &manifest["spec"]["syncPolicy"]["automated"]);
+        let (destination, automated) =
+            (&manifest["spec"]["destination"], &manifest["spec"]["syncPolicy"]["automated"]);
         let surprises = [
             (
                 !automated.is_object() || automated["enabled"] == false,
                 "does not sync by itself, so a new leader runs nothing for it: set spec.syncPolicy.automated",
             ),
-            (!is_local(manifest), "may deploy to another cluster, where a move neither ends its pods nor waits for them: use the destination in-cluster"),
+            (
+                !is_local(manifest),
+                "may deploy to another cluster, where a move neither ends its pods nor waits for them: use the destination in-cluster",
+            ),
             (
                 destination["namespace"].as_str().is_some_and(|target| target != id.namespace),
                 "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
@@ -101,8 +105,19 @@ impl Integration for ArgoCd {
         let is_annotated = if is_local(object) { is_annotated } else { is_annotated_from_afar };
         // Helm charts set the label too, so an unlisted object counts only if Argo CD wrote it during a sync.
         let may_lag = object["status"]["sync"]["status"] != "Synced";
-        let tracking = Tracking { is_annotated, keeps: is_kept, protection, deletes: cascades(object), may_lag, ..tracking };
-        Some(tracking.in_namespace(object["spec"]["destination"]["namespace"].as_str()).listing(resources(object)))
+        let tracking = Tracking {
+            is_annotated,
+            keeps: is_kept,
+            protection,
+            deletes: cascades(object),
+            may_lag,
+            ..tracking
+        };
+        Some(
+            tracking
+                .in_namespace(object["spec"]["destination"]["namespace"].as_str())
+                .listing(resources(object)),
+        )
     }
 
     fn readiness(&self, (kind, object): Typed<'_>) -> Option<Result<(), String>> {
@@ -128,13 +143,15 @@ impl Integration for ArgoCd {
 /// Another name or URL may mean this cluster too.
 fn is_local(application: &Value) -> bool {
     let destination = &application["spec"]["destination"];
-    destination["name"] == "in-cluster" || text(&destination["server"]).starts_with("https://kubernetes.default.svc")
+    destination["name"] == "in-cluster"
+        || text(&destination["server"]).starts_with("https://kubernetes.default.svc")
 }
 
 /// A local Helm release may have the name and the objects of an Application for another cluster.
 fn is_annotated_from_afar(application: &ObjectId, id: &ObjectId, object: &ObjectMeta) -> Option<bool> {
     let mut managers = object.managed_fields.iter().flatten().filter_map(|entry| entry.manager.as_ref());
-    is_annotated(application, id, object).or((!managers.any(|name| name.starts_with("argocd"))).then_some(false))
+    is_annotated(application, id, object)
+        .or((!managers.any(|name| name.starts_with("argocd"))).then_some(false))
 }
 
 fn cascades(application: &Value) -> bool {
@@ -144,19 +161,28 @@ fn cascades(application: &Value) -> bool {
 /// Whether the deletion of its Application leaves the object.
 fn is_kept(object: &ObjectMeta) -> bool {
     let mut options = annotation(object, SYNC_OPTIONS).unwrap_or_default().split(',');
-    options.any(|option| option.trim() == "Delete=false") || annotation(object, helm::KEEP.0) == Some(helm::KEEP.1)
+    options.any(|option| option.trim() == "Delete=false")
+        || annotation(object, helm::KEEP.0) == Some(helm::KEEP.1)
 }
 
 /// The tracking ID also names the object itself, so a copy does not count.
 fn is_annotated(application: &ObjectId, id: &ObjectId, object: &ObjectMeta) -> Option<bool> {
     let (name, rest) = annotation(object, TRACKING_ID)?.split_once(':')?;
-    let is_named = name == application.name || name == format!("{}_{}", application.namespace, application.name);
-    Some(is_named && rest.starts_with(&format!("{}/{}:", id.group, id.kind)) && rest.ends_with(&format!("/{}", id.name)))
+    let is_named =
+        name == application.name || name == format!("{}_{}", application.namespace, application.name);
+    Some(
+        is_named
+            && rest.starts_with(&format!("{}/{}:", id.group, id.kind))
+            && rest.ends_with(&format!("/{}", id.name)),
+    )
 }
 
 fn resources(application: &Value) -> BTreeSet<ObjectId> {
-    let id = |one: &Value| ObjectId::new(text(&one["group"]), text(&one["kind"]), text(&one["namespace"]), text(&one["name"]));
-    let is_valid = |id: &ObjectId| (id.namespace.is_empty() || is_dns_label(&id.namespace)) && is_dns_name(&id.name);
+    let id = |one: &Value| {
+        ObjectId::new(text(&one["group"]), text(&one["kind"]), text(&one["namespace"]), text(&one["name"]))
+    };
+    let is_valid =
+        |id: &ObjectId| (id.namespace.is_empty() || is_dns_label(&id.namespace)) && is_dns_name(&id.name);
     items(&application["status"]["resources"]).map(id).filter(is_valid).collect()
 }
 
@@ -187,7 +213,10 @@ mod tests {
             let mut metadata = marks;
             metadata["managedFields"] = json!([{"manager": manager}]);
             let id = ObjectId::new("apps", "Deployment", "shop", name);
-            ArgoCd.tracking(&shop(), &application).unwrap().leads_to(&id, &serde_json::from_value(metadata).unwrap())
+            ArgoCd
+                .tracking(&shop(), &application)
+                .unwrap()
+                .leads_to(&id, &serde_json::from_value(metadata).unwrap())
         };
         let tracked = |id: &str| json!({"annotations": {TRACKING_ID: id}});
         let labelled = || json!({"labels": {INSTANCE_LABEL: "shop"}});
@@ -209,7 +238,12 @@ mod tests {
         };
         let says = |health: &str, sync: &str| json!({"health": {"status": health}, "sync": {"status": sync}});
         assert!(is_ready(says("Healthy", "Synced")));
-        for status in [Value::Null, says("Healthy", "Unknown"), says("Missing", "OutOfSync"), says("Degraded", "Synced")] {
+        for status in [
+            Value::Null,
+            says("Healthy", "Unknown"),
+            says("Missing", "OutOfSync"),
+            says("Degraded", "Synced"),
+        ] {
             assert!(!is_ready(status.clone()), "{status}");
         }
     }

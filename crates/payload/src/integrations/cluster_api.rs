@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::integration::{Integration, Typed};
-use crate::model::json::{condition};
+use crate::model::json::condition;
 
 pub(super) struct ClusterApi;
 
@@ -34,7 +34,8 @@ mod tests {
 
     #[test]
     fn a_cluster_serves_while_it_is_available_and_not_paused() {
-        let closes = |cluster| ClusterApi.closes_gate((&GroupKind::new("cluster.x-k8s.io", "Cluster"), &cluster));
+        let closes =
+            |cluster| ClusterApi.closes_gate((&GroupKind::new("cluster.x-k8s.io", "Cluster"), &cluster));
         let cluster = |paused: bool, available: &str| {
             let conditions = json!([{"type": "Available", "status": available}]);
             json!({"spec": {"paused": paused}, "status": {"conditions": conditions}})

@@ -17,7 +17,12 @@ impl Integration for Crossplane {
             // Claims of two kinds may have one name.
             ("crossplane.io/composite", composite.to_owned()),
         ];
-        Some(Tracking { is_indirect: true, protection: |_| Protection::Unneeded, generated_name: Some(composite.to_owned()).filter(|name| *name != id.name), ..Tracking::new(id, "crossplane", labels) })
+        Some(Tracking {
+            is_indirect: true,
+            protection: |_| Protection::Unneeded,
+            generated_name: Some(composite.to_owned()).filter(|name| *name != id.name),
+            ..Tracking::new(id, "crossplane", labels)
+        })
     }
 
     /// Claim and composite are of one group and version.
@@ -74,8 +79,7 @@ mod tests {
 
     #[test]
     fn a_composite_has_to_name_the_claim_in_turn() {
-        let bound_in =
-            |namespace: &str| json!({"spec": {"claimRef": {"kind": "Database", "namespace": namespace, "name": "db"}}});
+        let bound_in = |namespace: &str| json!({"spec": {"claimRef": {"kind": "Database", "namespace": namespace, "name": "db"}}});
         assert!(Crossplane.backs(&bound_in("shop"), &claim()));
         assert!(!Crossplane.backs(&bound_in("bank"), &claim()) && !Crossplane.backs(&json!({}), &claim()));
     }

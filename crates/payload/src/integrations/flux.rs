@@ -8,10 +8,10 @@ use serde_json::{Map, Value, json};
 use super::helm;
 use super::integration::{Integration, Typed};
 use super::tracking::{Protection, Tracking};
-use crate::model::object::{GroupKind, ObjectId, annotation, annotations, is_dns_label, is_dns_name, label};
-use crate::model::stage::{is_custom_resource};
 use crate::model::json::{condition, items};
-use crate::model::retention::{DATA};
+use crate::model::object::{GroupKind, ObjectId, annotation, annotations, is_dns_label, is_dns_name, label};
+use crate::model::retention::DATA;
+use crate::model::stage::is_custom_resource;
 
 const KEEP: (&str, &str) = ("kustomize.toolkit.fluxcd.io/prune", "disabled");
 /// Flux does not prune an object with one of these either.
@@ -49,7 +49,9 @@ impl Integration for Flux {
     /// Has Flux mark the data that it creates, so it leaves that behind.
     fn adapt(&self, kind: &GroupKind, body: &mut Map<String, Value>) {
         let opts_out = || {
-            annotations(body).get(DELETION_ANNOTATION).is_some_and(|word| word.trim().eq_ignore_ascii_case("delete"))
+            annotations(body)
+                .get(DELETION_ANNOTATION)
+                .is_some_and(|word| word.trim().eq_ignore_ascii_case("delete"))
         };
         let (list, addition) = match Kind::of(kind) {
             Some(Kind::Kustomization) => ("patches", mark(KEEP.0, KEEP.1)),
@@ -70,27 +72,30 @@ impl Integration for Flux {
     fn warnings(&self, id: &ObjectId, manifest: &Value) -> Vec<&'static str> {
         let Some(kind) = Kind::of(&id.group_kind()) else { return Vec::new() };
         let spec = &manifest["spec"];
-    let surprises = [
-        (spec["suspend"] == true, "is suspended, so a new leader runs nothing for it: remove spec.suspend"),
-        (
-            spec["kubeConfig"].is_object(),
-            "applies to another cluster, where a move neither ends its pods nor waits for them: use the MultiCluster's \
+        let surprises = [
+            (
+                spec["suspend"] == true,
+                "is suspended, so a new leader runs nothing for it: remove spec.suspend",
+            ),
+            (
+                spec["kubeConfig"].is_object(),
+                "applies to another cluster, where a move neither ends its pods nor waits for them: use the MultiCluster's \
              apply.kubeConfig instead",
-        ),
-        (
-            spec["targetNamespace"].as_str().is_some_and(|target| target != id.namespace),
-            "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
-        ),
-        (
-            orphans(spec),
-            "leaves behind what it made. A move deletes its workloads all the same, and stalls at a custom resource \
+            ),
+            (
+                spec["targetNamespace"].as_str().is_some_and(|target| target != id.namespace),
+                "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
+            ),
+            (
+                orphans(spec),
+                "leaves behind what it made. A move deletes its workloads all the same, and stalls at a custom resource \
              that runs pods: set spec.deletionPolicy to Delete",
-        ),
-        (
-            kind == Kind::Kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),
-            "is ready once it is applied, whether or not its pods run: set spec.wait to true",
-        ),
-    ];
+            ),
+            (
+                kind == Kind::Kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),
+                "is ready once it is applied, whether or not its pods run: set spec.wait to true",
+            ),
+        ];
         surprises.into_iter().filter_map(|(holds, warning)| holds.then_some(warning)).collect()
     }
 
@@ -103,7 +108,8 @@ impl Integration for Flux {
         let named = |name, namespace| vec![(name, id.name.clone()), (namespace, id.namespace.clone())];
         let tracking = match Kind::of(&id.group_kind()).filter(|_| !spec["kubeConfig"].is_object())? {
             Kind::Kustomization => {
-                let labels = named("kustomize.toolkit.fluxcd.io/name", "kustomize.toolkit.fluxcd.io/namespace");
+                let labels =
+                    named("kustomize.toolkit.fluxcd.io/name", "kustomize.toolkit.fluxcd.io/namespace");
                 let protection = |pvc: &ObjectMeta| match is_kept(pvc) {
                     true => Protection::Unneeded,
                     false => Protection::Annotation(KEEP.0, KEEP.1.into()),
@@ -112,22 +118,29 @@ impl Integration for Flux {
             }
             Kind::HelmRelease => {
                 let labels = named("helm.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/namespace");
-                Tracking { keeps: helm::is_kept_by_release, protection: helm::protection, ..Tracking::new(id, "helm-controller", labels) }
+                Tracking {
+                    keeps: helm::is_kept_by_release,
+                    protection: helm::protection,
+                    ..Tracking::new(id, "helm-controller", labels)
+                }
             }
         };
         // An uninstall takes the inventory away.
-        let has_inventory = status["inventory"].is_object() || object["metadata"]["deletionTimestamp"].is_string();
+        let has_inventory =
+            status["inventory"].is_object() || object["metadata"]["deletionTimestamp"].is_string();
         // Flux writes the inventory only after it has applied everything.
         let may_lag = !status["inventory"].is_object()
             || (condition(object, "Ready") != Some("True") && spec["prune"] != false);
         let deletes = spec["suspend"] != true && !orphans(spec);
-        let tracking = Tracking { may_lag, deletes, ..tracking }.in_namespace(spec["targetNamespace"].as_str());
+        let tracking =
+            Tracking { may_lag, deletes, ..tracking }.in_namespace(spec["targetNamespace"].as_str());
         Some(if has_inventory { tracking.listing(inventory(object).collect()) } else { tracking })
     }
 
     fn awaits_install(&self, (kind, object): Typed<'_>) -> bool {
         let status = &object["status"];
-        let was_deployed = |release: &Value| release["status"] == "deployed" || release["status"] == "superseded";
+        let was_deployed =
+            |release: &Value| release["status"] == "deployed" || release["status"] == "superseded";
         match Kind::of(kind) {
             Some(Kind::Kustomization) => status["inventory"].is_null(),
             Some(Kind::HelmRelease) => !items(&status["history"]).any(was_deployed),
@@ -135,7 +148,6 @@ impl Integration for Flux {
         }
     }
 }
-
 
 fn orphans(spec: &Value) -> bool {
     match spec["deletionPolicy"].as_str() {
@@ -166,7 +178,10 @@ fn mark(key: &str, value: &str) -> Value {
 
 /// Flux takes each mark as a label or as an annotation.
 fn has_mark(object: &ObjectMeta, (key, value): (&str, &str)) -> bool {
-    [label(object, key), annotation(object, key)].into_iter().flatten().any(|word| word.trim().eq_ignore_ascii_case(value))
+    [label(object, key), annotation(object, key)]
+        .into_iter()
+        .flatten()
+        .any(|word| word.trim().eq_ignore_ascii_case(value))
 }
 
 fn is_kept(object: &ObjectMeta) -> bool {
@@ -197,7 +212,8 @@ mod tests {
 
     #[test]
     fn workloads_are_looked_for_where_the_inventory_has_some() {
-        let ids = ["shop_web_apps_Deployment", "notes_a__b__ConfigMap", "../x_web_apps_Deployment", "nonsense"];
+        let ids =
+            ["shop_web_apps_Deployment", "notes_a__b__ConfigMap", "../x_web_apps_Deployment", "nonsense"];
         let object = json!({"status": {"inventory": {"entries": ids.map(|id| json!({"id": id}))}}});
         let id = ObjectId::new("kustomize.toolkit.fluxcd.io", "Kustomization", "default", "db");
         assert_eq!(Vec::from_iter(Flux.tracking(&id, &object).unwrap().namespaces), ["default", "shop"]);

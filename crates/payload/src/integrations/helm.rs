@@ -24,16 +24,22 @@ impl Integration for Helm {
     /// `helm template` prints every hook. One that also runs at an install or upgrade is applied.
     fn skips(&self, object: &ObjectMeta) -> Option<String> {
         let hooks = annotation(object, "helm.sh/hook")?;
-        let is_skipped = |hook: &str| SKIPPED_HOOKS.iter().any(|skipped| hook.trim().eq_ignore_ascii_case(skipped));
+        let is_skipped =
+            |hook: &str| SKIPPED_HOOKS.iter().any(|skipped| hook.trim().eq_ignore_ascii_case(skipped));
         hooks.split(',').all(is_skipped).then(|| format!("it is a Helm hook ({})", hooks.trim()))
     }
 }
 
 /// An uninstall goes by the release's stored manifest, so a mark that somebody added to the live object does not count.
 pub(super) fn is_kept_by_release(object: &ObjectMeta) -> bool {
-    let by_helm = object.managed_fields.iter().flatten().filter(|entry| entry.manager.as_ref().is_some_and(|name| name.contains("helm")));
+    let by_helm = object
+        .managed_fields
+        .iter()
+        .flatten()
+        .filter(|entry| entry.manager.as_ref().is_some_and(|name| name.contains("helm")));
     let mut fields = by_helm.filter_map(|entry| entry.fields_v1.as_ref());
-    is_kept(object) && fields.any(|fields| fields.0["f:metadata"]["f:annotations"][format!("f:{}", KEEP.0)].is_object())
+    is_kept(object)
+        && fields.any(|fields| fields.0["f:metadata"]["f:annotations"][format!("f:{}", KEEP.0)].is_object())
 }
 
 pub(super) fn protection(pvc: &ObjectMeta) -> Protection {
