@@ -298,11 +298,16 @@ pub(crate) async fn an_operator_that_replaces_the_owners_holds_the_stop_until_th
 ) {
     let bench = bench(client, "pt-contested").await;
     bench.run("{apiVersion: data.example.org/v1, kind: Store, metadata: {name: db, finalizers: [data.example.org/a]}}", 1).await;
-    let role =
-        json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"});
-    let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": "daemon"},
-        "roleRef": role, "subjects": [{"kind": "User", "name": "confined"}]});
-    bench.write_as("test", binding).await;
+    // As shipped: `edit` in the namespace, and a role for the operator's resources.
+    let rules = json!([{"apiGroups": ["data.example.org"], "resources": ["stores"], "verbs": ["get", "list", "delete"]}]);
+    let role = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "stores"}, "rules": rules});
+    bench.write_as("test", role).await;
+    for (kind, name) in [("ClusterRole", "edit"), ("Role", "stores")] {
+        let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": name},
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": name},
+            "subjects": [{"kind": "User", "name": "confined"}]});
+        bench.write_as("test", binding).await;
+    }
     let stores = bench.objects(GROUP, "Store");
     let owners = owned_by(&stores.get("db").await.unwrap());
     bound(&bench, "operator", json!({"name": "data", "ownerReferences": owners})).await;
