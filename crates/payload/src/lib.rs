@@ -24,14 +24,12 @@ pub use client::destination::{client_to, connect};
 pub use client::ownership::is_tool;
 pub use client::permits::Permits;
 pub use client::retry::Retries;
-pub use client::sources::PlanError;
-pub use client::sources::{Keys, SourceError, keys_of_config_map, keys_of_secret};
+pub use client::sources::{Keys, PlanError, SourceError, keys_of_config_map, keys_of_secret};
 pub use delete::kept::MoveEffects;
 pub use flagship_types::{Denied, Purpose, WritePermit};
 pub use inventory::entries::{Entry, Inventory};
 pub use inventory::grace::{Endings, PodGrace};
-pub use inventory::progress::Found;
-pub use inventory::progress::{Progress, Tracker};
+pub use inventory::progress::{Found, Progress, Tracker};
 pub use manifest::text::NoText;
 pub use manifest::{
     MAX_OBJECTS, MAX_WARNINGS, ParseError, ParseWarning, Parsed, SourceText, parse, parse_with_warnings,

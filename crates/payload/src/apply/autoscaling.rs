@@ -12,7 +12,7 @@ use crate::model::error::ApiError;
 use crate::model::object::ObjectId;
 use crate::model::observer::Verb;
 use crate::plan::object::PlannedObject;
-use crate::plan::{Plan, is_autoscaler};
+use crate::plan::{Plan, scale_target};
 
 /// KEDA's default for `maxReplicaCount`.
 const KEDA_MAX_REPLICAS: u32 = 100;
@@ -55,13 +55,8 @@ impl Cluster {
 }
 
 fn planned_bounds(plan: &Plan, id: &ObjectId) -> Option<RangeInclusive<u32>> {
-    let autoscalers = plan.objects().iter().filter(|object| is_autoscaler(&object.id.group_kind()));
-    let beside = autoscalers.filter(|autoscaler| autoscaler.id.namespace == id.namespace);
-    let autoscaler = beside.map(PlannedObject::manifest).find(|autoscaler| {
-        let target = &autoscaler["spec"]["scaleTargetRef"];
-        target["name"] == id.name && target["kind"].as_str().unwrap_or("Deployment") == id.kind
-    })?;
-    bounds(&autoscaler)
+    let target = Some((id.namespace.clone(), id.kind.clone(), id.name.clone()));
+    bounds(&plan.objects().iter().find(|object| scale_target(object) == target)?.manifest())
 }
 
 /// The bounds of a HorizontalPodAutoscaler or a ScaledObject. Never an empty range.

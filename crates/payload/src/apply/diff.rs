@@ -9,7 +9,7 @@ use crate::apply::check::{Action, Checked, Verdict, refusal};
 use crate::client::cluster::{Cluster, concurrently};
 use crate::delete::deletion::{Deletion, Look};
 use crate::inventory::entries::Inventory;
-use crate::inventory::progress::{Progress, Tracker};
+use crate::inventory::progress::{Tracker, scratch_tracker};
 use crate::model::catalog::resource_of;
 use crate::model::error::{Failure, Failures, ObjectError};
 use crate::model::object::ObjectId;
@@ -57,7 +57,7 @@ impl Cluster {
         let mut answers = concurrently(asked).await;
         answers.sort_by_key(|(at, ..)| *at);
         let left = inventory.not_in(plan);
-        let tracker = Tracker::new(Progress { inventory: inventory.clone(), ..Progress::default() });
+        let tracker = scratch_tracker(inventory.clone());
         let tracker = &tracker;
         let leaving: Vec<_> =
             left.iter().map(|id| async move { (0, id, self.leaving(plan, id, tracker).await) }).collect();

@@ -11,11 +11,12 @@ use crate::client::permits::Permits;
 use crate::delete::kept::unverified;
 use crate::inventory::progress::Tracker;
 use crate::model::error::{ApiError, DeleteError, permitted};
-use crate::model::json::{is_finished, items, text};
+use crate::model::json::{is_finished, text};
 use crate::model::object::ObjectId;
 use crate::model::pod_template::{configs_of, pod_template, runs_something};
 use crate::model::stage::Stage;
 use crate::plan::Plan;
+use crate::plan::references::pull_secrets;
 
 impl Cluster {
     /// Deletes what is in the tracker's inventory and not in the plan, and waits until it is gone. Data stays. Configuration
@@ -79,9 +80,8 @@ fn is_configuration(id: &ObjectId) -> bool {
 fn needed_by(id: &ObjectId, live: &Value) -> BTreeSet<ObjectId> {
     let mut needed = configs_of(id, live);
     if let Some(spec) = pod_template(id, live).map(|template| &template["spec"]) {
-        let named = |kind: &str, name: &Value| ObjectId::new("", kind, &id.namespace, text(name));
-        needed.extend(items(&spec["imagePullSecrets"]).map(|secret| named("Secret", &secret["name"])));
-        needed.insert(named("ServiceAccount", &spec["serviceAccountName"]));
+        needed.extend(pull_secrets(spec, &id.namespace));
+        needed.insert(ObjectId::new("", "ServiceAccount", &id.namespace, text(&spec["serviceAccountName"])));
     }
     needed
 }

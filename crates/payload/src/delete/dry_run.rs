@@ -16,7 +16,7 @@ use crate::delete::operated::Operated;
 use crate::delete::tracked::Tracked;
 use crate::delete::workloads::Chain;
 use crate::inventory::entries::Inventory;
-use crate::inventory::progress::{Progress, Tracker};
+use crate::inventory::progress::scratch_tracker;
 use crate::model::catalog::resource_of;
 use crate::model::error::ApiError;
 use crate::model::object::ObjectId;
@@ -105,7 +105,7 @@ impl Cluster {
         owner: &Owner,
         inventory: &Inventory,
     ) -> Result<Vec<(ObjectId, ObjectMeta)>, ApiError> {
-        let tracker = &Tracker::new(Progress { inventory: inventory.clone(), ..Progress::default() });
+        let tracker = &scratch_tracker(inventory.clone());
         let deletion = Deletion::read_only(self, Purpose::Delete, tracker);
         Tracked::new(&deletion, owner).search().await?;
         let (workloads, resources) = deletion.running();

@@ -10,7 +10,7 @@ use crate::client::cluster::{Cluster, concurrently};
 use crate::client::permits::Permits;
 use crate::delete::deletion::{Deletion, Look};
 use crate::inventory::entries::{Entry, Inventory};
-use crate::inventory::progress::{Progress, Tracker};
+use crate::inventory::progress::{Progress, Tracker, scratch_tracker};
 use crate::model::error::{ApiError, DeleteError};
 use crate::model::load_balancer::{addresses, draws_traffic};
 use crate::model::object::{GroupKind, ObjectId};
@@ -36,7 +36,7 @@ impl Cluster {
     /// # Errors
     /// A request failed.
     pub async fn move_effects(&self, owner: &Owner, inventory: &Inventory) -> Result<MoveEffects, ApiError> {
-        let tracker = Tracker::new(Progress { inventory: inventory.clone(), ..Progress::default() });
+        let tracker = scratch_tracker(inventory.clone());
         let deletion = &Deletion::read_only(self, Purpose::Delete, &tracker);
         let ids = inventory.ids();
         let may_stay =
@@ -140,10 +140,12 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<(), DeleteError> {
         let ids = inventory.ids();
-        let tracker = Tracker::new(Progress { inventory, ..Progress::default() });
-        let deletion =
-            Deletion { timeout: Some(timeout), ..Deletion::new(self, permits, Purpose::Delete, &tracker) };
-        let deletion = Deletion { keeps_addresses: false, ..deletion };
+        let tracker = scratch_tracker(inventory);
+        let deletion = Deletion {
+            timeout: Some(timeout),
+            keeps_addresses: false,
+            ..Deletion::new(self, permits, Purpose::Delete, &tracker)
+        };
         Box::pin(deletion.delete_resources(&Vec::from_iter(&ids), owner)).await.map(drop)
     }
 }

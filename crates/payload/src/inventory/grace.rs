@@ -146,6 +146,7 @@ impl Pod {
         }
     }
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -78,6 +78,11 @@ impl Progress {
 /// Where progress is kept. One worker at a time.
 pub type Tracker = watch::Sender<Progress>;
 
+/// A tracker apart from the worker's, for work that must not show as the payload's progress.
+pub(crate) fn scratch_tracker(inventory: Inventory) -> Tracker {
+    Tracker::new(Progress { inventory, ..Progress::default() })
+}
+
 /// What of a payload was found in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Found {

@@ -8,7 +8,7 @@ use crate::model::json::{items, text};
 use crate::model::object::ObjectId;
 use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
-use crate::plan::references::{core_id, running_pod_spec, tls_secrets};
+use crate::plan::references::{running_pod_spec, tls_secrets};
 
 /// Makes OpenShift create a Secret with a certificate for a Service.
 const SERVING_CERTIFICATE: [&str; 2] = [
@@ -79,7 +79,7 @@ impl<'a> Creators<'a> {
                 self.csi_volumes.push((&id.namespace, attributes.clone()));
             }
         }
-        let secret = |name: &str| core_id("Secret", &id.namespace, name);
+        let secret = |name: &str| ObjectId::new("", "Secret", &id.namespace, name);
         let or_own_name =
             |name: &Value| secret(name.as_str().filter(|name| !name.is_empty()).unwrap_or(&id.name));
         match (id.group.as_str(), id.kind.as_str()) {
@@ -87,7 +87,7 @@ impl<'a> Creators<'a> {
                 self.certain.extend(SERVING_CERTIFICATE.map(|key| secret(text(&annotations[key]))));
             }
             ("", "Namespace") => {
-                self.certain.extend(CA_BUNDLES.map(|name| core_id("ConfigMap", &id.name, name)));
+                self.certain.extend(CA_BUNDLES.map(|name| ObjectId::new("", "ConfigMap", &id.name, name)));
             }
             ("apps", "StatefulSet") => {
                 let names = items(&spec["volumeClaimTemplates"]).map(|pvc| text(&pvc["metadata"]["name"]));

@@ -17,12 +17,12 @@ use std::sync::Arc;
 use flagship_k8s_api::{APPLIED_ANNOTATION, MULTICLUSTER_LABEL};
 use kube::core::ApiResource;
 use serde_json::{Map, Value};
-use sha2::{Digest, Sha256};
 
 use crate::integrations;
 use crate::manifest::ParseWarning;
 use crate::model::catalog::Catalog;
 use crate::model::error::ApiError;
+use crate::model::json::hex_hash;
 use crate::model::object::{GroupKind, Manifest, ObjectId, Place, marks};
 use crate::model::owner::{Owner, Reach};
 use crate::model::stage::Stage;
@@ -173,8 +173,7 @@ impl Plan {
         }
         // Stable: within a stage the payload's own order stays.
         objects.sort_by_key(|object| object.stage);
-        let autoscalers = objects.iter().filter(|object| is_autoscaler(&object.id.group_kind()));
-        let autoscaled = autoscalers.filter_map(scale_target).collect();
+        let autoscaled = objects.iter().filter_map(scale_target).collect();
         let warnings =
             objects.iter().filter_map(ambiguous).chain(objects.iter().flat_map(integration_warnings));
         let warnings = warnings
@@ -324,7 +323,7 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
     }
     let status = if catalog.has_plain_status(&known.resource) { None } else { body.remove("status") };
     // Before fields are dropped, so that the hash is the same in every release.
-    let hash = hash(&body);
+    let hash = hex_hash(&body);
     let assigned = drop_assigned(&GroupKind { group: group.clone(), kind: kind.clone() }, &mut body, status);
     adapt(&GroupKind { group: group.clone(), kind: kind.clone() }, &mut body);
     if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -343,12 +342,6 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
         body: Body::new(body),
         assigned: Arc::new(assigned),
     })
-}
-
-/// 64 bits, as hexadecimal digits. Keys of a JSON map come sorted, so the same object has the same hash.
-fn hash(body: &Map<String, Value>) -> String {
-    let digest = Sha256::digest(serde_json::to_vec(body).unwrap_or_default());
-    digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn unknown(manifest: Manifest, catalog: &Catalog) -> Objection {
@@ -382,18 +375,15 @@ fn out_of_reach(object: &PlannedObject, owner: &Owner, reach: Reach) -> Option<O
     }
 }
 
-fn scale_target(autoscaler: &PlannedObject) -> Option<(String, String, String)> {
-    let target = &autoscaler.manifest()["spec"]["scaleTargetRef"];
+/// The namespace, kind and name of the object that this one scales, if it is an autoscaler.
+pub(crate) fn scale_target(object: &PlannedObject) -> Option<(String, String, String)> {
+    let id = &object.id;
+    if !id.is("autoscaling", "HorizontalPodAutoscaler") && !id.is("keda.sh", "ScaledObject") {
+        return None;
+    }
+    let target = &object.manifest()["spec"]["scaleTargetRef"];
     let kind = target["kind"].as_str().unwrap_or("Deployment");
-    Some((autoscaler.id.namespace.clone(), kind.into(), target["name"].as_str()?.into()))
-}
-
-/// Whether this kind of object scales others.
-pub(crate) fn is_autoscaler(kind: &GroupKind) -> bool {
-    matches!(
-        (kind.group.as_str(), kind.kind.as_str()),
-        ("autoscaling", "HorizontalPodAutoscaler") | ("keda.sh", "ScaledObject")
-    )
+    Some((id.namespace.clone(), kind.into(), target["name"].as_str()?.into()))
 }
 
 fn integration_warnings(object: &PlannedObject) -> Vec<ParseWarning> {

@@ -81,7 +81,7 @@ impl PlannedObject {
         annotations(&self.body.head)
     }
 
-    /// Whether it may be deleted to make it anew.
+    /// Whether it may be deleted and recreated.
     pub(crate) fn may_be_recreated(&self) -> bool {
         self.annotations().get(RECREATE_ANNOTATION).is_some_and(|word| word.trim() == "true")
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use flagship_k8s_api::{APPLIED_ANNOTATION, MULTICLUSTER_LABEL};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
+use crate::model::json::hash;
 use crate::model::object::ObjectId;
 use crate::model::owner::Owner;
 use crate::plan::Plan;
@@ -96,11 +96,6 @@ fn drop_nulls(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(drop_nulls),
         _ => {}
     }
-}
-
-/// Keys of a JSON map are sorted, so equal values have equal hashes.
-fn hash(value: &Value) -> u64 {
-    Sha256::digest(value.to_string()).iter().take(8).fold(0, |hash, byte| (hash << 8) | u64::from(*byte))
 }
 
 #[cfg(test)]

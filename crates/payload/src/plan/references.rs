@@ -55,7 +55,12 @@ pub(crate) fn running_pod_spec<'a>(id: &ObjectId, body: &'a Value) -> Option<&'a
 /// The ServiceAccount that these pods run as.
 pub(crate) fn service_account(pod_spec: &Value, namespace: &str) -> ObjectId {
     let named = ["serviceAccountName", "serviceAccount"].map(|field| text(&pod_spec[field]));
-    core_id("ServiceAccount", namespace, named.into_iter().find(|name| !name.is_empty()).unwrap_or("default"))
+    ObjectId::new(
+        "",
+        "ServiceAccount",
+        namespace,
+        named.into_iter().find(|name| !name.is_empty()).unwrap_or("default"),
+    )
 }
 
 /// The `imagePullSecrets` of a pod spec or a ServiceAccount.
@@ -133,13 +138,8 @@ fn named_by_pod(spec: &Value, namespace: &str) -> Vec<ObjectId> {
     named
 }
 
-/// An object of the core group.
-pub(crate) fn core_id(kind: &str, namespace: &str, name: &str) -> ObjectId {
-    ObjectId { group: String::new(), kind: kind.into(), namespace: namespace.into(), name: name.into() }
-}
-
 fn local(kind: &str, namespace: &str, name: &Value) -> Option<ObjectId> {
-    name.as_str().filter(|name| !name.is_empty()).map(|name| core_id(kind, namespace, name))
+    name.as_str().filter(|name| !name.is_empty()).map(|name| ObjectId::new("", kind, namespace, name))
 }
 
 fn global(group: &str, kind: &str, name: &Value) -> Option<ObjectId> {

@@ -93,7 +93,7 @@ fn only_a_secrets_driver_may_create_secrets_on_mount() {
 fn only_a_resource_that_names_a_volume_may_create_it() {
     let creation = |rest| {
         let plan = plan(&object("example.org/v1", "Disk", "disk", rest));
-        Creators::new(&plan, false).creation(&core_id("PersistentVolume", "", "archive"))
+        Creators::new(&plan, false).creation(&ObjectId::new("", "PersistentVolume", "", "archive"))
     };
     assert_eq!(creation("spec: {}"), Creation::Never);
     assert!(matches!(creation("spec: {volume: archive}"), Creation::Possible(_)));
@@ -115,7 +115,7 @@ fn cert_manager_issues_annotated_certificates_where_it_is_installed() {
          metadata: {name: i, annotations: {cert-manager.io/cluster-issuer: acme}}}",
     );
     let creation =
-        |installed| Creators::new(&ingress, installed).creation(&core_id("Secret", "shop", "site"));
+        |installed| Creators::new(&ingress, installed).creation(&ObjectId::new("", "Secret", "shop", "site"));
     assert_eq!(creation(true), Creation::Certain);
     assert!(matches!(creation(false), Creation::Possible(by) if by.contains("not installed")));
 }

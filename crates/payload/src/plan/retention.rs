@@ -1,4 +1,4 @@
-//! What stays in the cluster when the payload goes: data, which cannot be made anew from the manifests, and what somebody
+//! What stays in the cluster when the payload goes: data, which cannot be recreated from the manifests, and what somebody
 //! marked.
 
 use std::collections::BTreeSet;

@@ -25,9 +25,7 @@ impl Cluster {
         for namespace in namespaces.into_iter().filter(|namespace| !namespace.is_empty()) {
             self.for_each_in("batch", "Job", namespace, |job| {
                 if is_running(&job) && belongs_to(&job, &uids) {
-                    let [group, kind, namespace, name] =
-                        ["batch", "Job", namespace, text(&job["metadata"]["name"])].map(String::from);
-                    found.push(ObjectId { group, kind, namespace, name });
+                    found.push(ObjectId::new("batch", "Job", namespace, text(&job["metadata"]["name"])));
                 }
             })
             .await?;

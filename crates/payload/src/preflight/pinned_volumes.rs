@@ -9,7 +9,7 @@ use crate::model::json::{items, text};
 use crate::model::object::ObjectId;
 use crate::plan::Plan;
 use crate::plan::creators::Creators;
-use crate::plan::references::{Reference, Usage, core_id};
+use crate::plan::references::{Reference, Usage};
 
 /// The volume controller takes a PVC with this annotation for bound, and then only compares UIDs.
 const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
@@ -26,9 +26,9 @@ fn pinned(plan: &Plan) -> Vec<Pinned> {
     for object in plan.objects() {
         let id = &object.id;
         let mut add = |name: &str, manifest: &Value| {
-            let volume = core_id("PersistentVolume", "", text(&manifest["spec"]["volumeName"]));
+            let volume = ObjectId::new("", "PersistentVolume", "", text(&manifest["spec"]["volumeName"]));
             if !volume.name.is_empty() {
-                let pvc = core_id("PersistentVolumeClaim", &id.namespace, name);
+                let pvc = ObjectId::new("", "PersistentVolumeClaim", &id.namespace, name);
                 found.push(Pinned { pvc, volume, manifest: manifest.clone() });
             }
         };
@@ -92,7 +92,8 @@ fn conflict(pinned: &Pinned, live: Option<&Value>, claim_ref: &Value) -> Option<
     if claim_ref.is_null() {
         return None;
     }
-    let holder = core_id("PersistentVolumeClaim", text(&claim_ref["namespace"]), text(&claim_ref["name"]));
+    let holder =
+        ObjectId::new("", "PersistentVolumeClaim", text(&claim_ref["namespace"]), text(&claim_ref["name"]));
     if holder != pinned.pvc {
         return Some((format!("is bound to {holder}"), "name another volume, or remove volumeName"));
     }

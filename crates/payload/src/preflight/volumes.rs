@@ -11,7 +11,7 @@ use crate::delete::deletion::Deletion;
 use crate::delete::kept::unverified;
 use crate::delete::volumes::survey::Volume;
 use crate::inventory::entries::{Entry, Inventory};
-use crate::inventory::progress::{Progress, Tracker};
+use crate::inventory::progress::scratch_tracker;
 use crate::model::catalog::resource_of;
 use crate::model::error::{ApiError, permitted};
 use crate::model::json::text;
@@ -40,7 +40,7 @@ impl Cluster {
         inventory: &Inventory,
         access: VolumeAccess,
     ) -> Result<Vec<Obstacle>, ApiError> {
-        let tracker = Tracker::new(Progress { inventory: inventory.clone(), ..Progress::default() });
+        let tracker = scratch_tracker(inventory.clone());
         let deletion = Deletion::read_only(self, Purpose::Delete, &tracker);
         let survey = match Box::pin(deletion.survey(&Vec::from_iter(&inventory.ids()), owner)).await {
             Ok(survey) => survey,
@@ -71,7 +71,7 @@ impl Cluster {
                 id.clone(),
                 Entry { version, uid: text(&live["metadata"]["uid"]).into(), ..unverified() },
             );
-            let tracker = Tracker::new(Progress { inventory, ..Progress::default() });
+            let tracker = scratch_tracker(inventory);
             let deletion = Deletion::read_only(self, Purpose::Delete, &tracker);
             let Ok(survey) = Box::pin(deletion.survey(&[id], &owner)).await else { continue };
             at_risk.extend(

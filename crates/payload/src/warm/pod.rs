@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use crate::client::cluster::{Cluster, concurrently};
 use crate::model::error::{ApiError, permitted};
-use crate::model::json::{items, text};
+use crate::model::json::{hex_hash, items, text};
+use crate::model::object::ObjectId;
 use crate::model::owner::Owner;
 use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
-use crate::plan::references::{core_id, pull_secrets, running_pod_spec, service_account};
+use crate::plan::references::{pull_secrets, running_pod_spec, service_account};
 
 /// Names the MultiCluster of a pulling pod. The payload's own label would make it a part of the payload.
 pub(super) const WARMS_LABEL: &str = "kube-vip.io/warms";
@@ -37,8 +37,7 @@ pub(super) struct Puller {
 
 impl Puller {
     fn new(spec: Value, images: Vec<String>) -> Self {
-        let digest = Sha256::digest(json!([spec, images]).to_string());
-        Self { spec, images, hash: digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect() }
+        Self { hash: hex_hash(&json!([spec, images])), spec, images }
     }
 
     /// A pull Secret of these images that a standby may lack because it is only applied at promotion.
@@ -119,7 +118,7 @@ impl Cluster {
             }
             // The payload's own account is only created at promotion, so the default one stands in.
             if permitted(self.exists(&account).await)? != Some(true) {
-                account = core_id("ServiceAccount", namespace, "default");
+                account = ObjectId::new("", "ServiceAccount", namespace, "default");
             }
         }
         pull_spec["serviceAccountName"] = account.name.into();

@@ -9,6 +9,7 @@ mod fleets;
 mod install;
 mod mistakes;
 mod orphan;
+mod pair;
 mod probation;
 mod removal;
 mod service_ref;

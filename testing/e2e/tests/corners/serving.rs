@@ -11,6 +11,8 @@ use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
+use crate::pair::{self, payload};
+
 const MINUTE: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -27,16 +29,9 @@ fn broken(mut workload: Value) -> Value {
     workload
 }
 
-fn payload(objects: &[Value]) -> Value {
-    json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string().into()
-}
-
-/// newyork founds the fleet and has the higher rank.
 fn fleet(objects: &[Value]) -> Result<Vec<Plan>> {
-    let mut plans = World::two()?;
+    let mut plans = pair::fleet(objects)?;
     for plan in &mut plans {
-        let rank = if plan.name() == "newyork" { 20 } else { 10 };
-        plan.set("rank", rank.into()).set("payload", payload(objects));
         plan.set("health", json!({"promoteTimeout": format!("{}s", TIMEOUT.as_secs())}));
         // A restart must not depend on the machine's load.
         plan.set("election", json!({"restartGrace": "30s"}));

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use clusters::fleet::{Member, Plan, leads};
+use clusters::fleet::{Member, leads};
 use flagship_e2e::{World, e2e};
 use serde_json::{Value, json};
 
+use crate::pair::{fleet, payload};
 use crate::user::User;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -49,20 +50,6 @@ fn cron_job(name: &str, at: u64, deadline: u32) -> Value {
     let spec = json!({"schedule": format!("{} {} * * *", at / 60 % 60, at / 3600 % 24), "timeZone": "Etc/UTC",
         "startingDeadlineSeconds": deadline, "jobTemplate": {"spec": job_spec()}});
     object("batch/v1", "CronJob", name, &spec)
-}
-
-fn payload(objects: &[Value]) -> Value {
-    json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string().into()
-}
-
-/// newyork founds the fleet and has the higher rank.
-fn fleet(objects: &[Value]) -> Result<Vec<Plan>> {
-    let mut plans = World::two()?;
-    for plan in &mut plans {
-        let rank = if plan.name() == "newyork" { 20 } else { 10 };
-        plan.set("rank", rank.into()).set("payload", payload(objects));
-    }
-    Ok(plans)
 }
 
 async fn start(world: &World) -> Result<(User<'_>, &Member, &Member)> {

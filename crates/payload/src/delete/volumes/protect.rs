@@ -137,11 +137,7 @@ impl Deletion<'_> {
         };
         self.unless_precaution(volume.is_at_risk(), patch).await?;
         if volume.is_of_custom_resource() {
-            let retain = async {
-                let Some((id, patch)) = self.retain_patch(volume, label).await? else { return Ok(()) };
-                self.merge_patch(&id, &patch).await
-            };
-            match self.unless_precaution(volume.deleted_with.is_some(), retain).await {
+            match self.unless_precaution(volume.deleted_with.is_some(), self.retain(volume, label)).await {
                 // The preflight refuses a voluntary move for this, unless the loss was accepted.
                 Err(DeleteError::Api(error)) if !error.is_transient() => {
                     tracing::warn!(pvc = %volume.id, %error, "cannot retain the volume of a PVC that will be deleted");
@@ -152,13 +148,14 @@ impl Deletion<'_> {
         Ok(())
     }
 
+    async fn retain(&self, volume: &Volume, label: &str) -> Result<(), DeleteError> {
+        let Some((id, patch)) = self.retain_patch(volume, label).await? else { return Ok(()) };
+        self.merge_patch(&id, &patch).await
+    }
+
     /// For a PVC whose operator replaces the owner references, and so removes the anchor: only its volume can be saved.
     async fn retain_instead(&self, volume: &Volume, label: &str) -> Result<(), DeleteError> {
-        let retain = async {
-            let Some((id, patch)) = self.retain_patch(volume, label).await? else { return Ok(()) };
-            self.merge_patch(&id, &patch).await
-        };
-        match Box::pin(retain).await {
+        match Box::pin(self.retain(volume, label)).await {
             Err(DeleteError::Api(error)) if !error.is_transient() && !self.cluster.accepts_volume_loss => {
                 let what = format!(
                     "the owner of {} (its operator removes the protection: apply deploy/extra/volumes.yaml, or override the \

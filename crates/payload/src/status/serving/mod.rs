@@ -113,9 +113,5 @@ async fn fetch_one(cluster: &Cluster, id: &ObjectId, entry: &Entry) -> Result<(O
     Ok((id.clone(), cached))
 }
 
-fn each(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 #[cfg(test)]
 mod tests;

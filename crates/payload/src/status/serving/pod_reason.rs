@@ -6,8 +6,9 @@ use kube::api::ListParams;
 use kube::core::Selector;
 use serde_json::{Value, json};
 
-use super::{Workload, each};
+use super::Workload;
 use crate::client::cluster::Cluster;
+use crate::model::json::items;
 use crate::model::object::ObjectId;
 use crate::model::observer::Verb;
 
@@ -77,7 +78,7 @@ fn selector(id: &ObjectId, live: &Value) -> Option<Selector> {
 }
 
 fn condition<'a>(live: &'a Value, which: &str, status: &str) -> Option<&'a Value> {
-    each(&live["status"]["conditions"]).find(|one| one["type"] == which && one["status"] == status)
+    items(&live["status"]["conditions"]).find(|one| one["type"] == which && one["status"] == status)
 }
 
 pub(super) fn of_pod(pod: &Value) -> Option<PodReason> {
@@ -91,7 +92,7 @@ pub(super) fn of_pod(pod: &Value) -> Option<PodReason> {
     if let Some(unscheduled) = condition(pod, "PodScheduled", "False") {
         return Some(PodReason::new(&name, unscheduled, unscheduled["reason"] != "SchedulingGated"));
     }
-    let containers = each(&status["initContainerStatuses"]).chain(each(&status["containerStatuses"]));
+    let containers = items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
     let reasons = containers.filter_map(|container| {
         let (waiting, ended) = (&container["state"]["waiting"], &container["state"]["terminated"]);
         if let Some(code) = ended["exitCode"].as_i64().filter(|code| *code != 0) {

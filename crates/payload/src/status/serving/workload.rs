@@ -2,9 +2,9 @@
 
 use flagship_k8s_api::APPLIED_ANNOTATION;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use crate::integrations;
+use crate::model::json::hex_hash;
 use crate::model::object::ObjectId;
 use crate::plan::threshold::Threshold;
 use crate::status::idle::{is_paused, is_scaled_to_zero};
@@ -72,8 +72,7 @@ impl Workload {
     /// Judged by readiness alone.
     fn found(id: &ObjectId, live: &Value, configs: &[&Value]) -> Self {
         let applied = &live["metadata"]["annotations"][APPLIED_ANNOTATION];
-        let digest = Sha256::digest(json!([applied, live["spec"]["template"], configs]).to_string());
-        let revision = Some(digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect());
+        let revision = Some(hex_hash(&json!([applied, live["spec"]["template"], configs])));
         let found = Self { revision, ..Self::missing(id.clone()) };
         match assess(&id.group_kind(), live) {
             Readiness::Ready => {
