@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flagship_node::{Command, ElectionInput, ResignReason};
-use flagship_payload::{Check, Cluster, DeleteError, ObjectId, Owner, PodGrace, Progress, Stuck, Tracker};
+use flagship_payload::{
+    Check, Cluster, DeleteError, Failure, ObjectError, ObjectId, Owner, PodGrace, Progress, Stuck, Tracker,
+};
 use flagship_types::{Term, format_duration};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -15,7 +17,7 @@ use crate::api::happenings::Happening;
 use crate::api::lists::{names, objects};
 use crate::daemon::ports::PayloadResult;
 use crate::payload::discovery;
-use crate::payload::progress::{Activity, Target, Validity};
+use crate::payload::progress::{Activity, Target};
 use crate::payload::step::{Next, Steps};
 use crate::payload::write_permit::{DeletePermits, WritePermits};
 use crate::replica::lease::ReplicaLeaseWatch;
@@ -40,6 +42,19 @@ pub(crate) fn ends_at_once(reason: ResignReason, quorum: bool) -> bool {
         | ResignReason::NotCandidate
         | ResignReason::Removal
         | ResignReason::Operator => false,
+    }
+}
+
+/// Whether these kept Services may be the cause of a failure: they hold a port or quota, or cannot be changed in place.
+fn may_pass_without(services: &[ObjectId], failure: &Failure) -> bool {
+    match &failure.error {
+        ObjectError::Immutable { .. } => services.contains(&failure.id),
+        // The API server has no reason code for these two.
+        ObjectError::Api(error) => {
+            failure.id.kind == "Service"
+                && ["already allocated", "exceeded quota"].iter().any(|text| error.to_string().contains(text))
+        }
+        _ => false,
     }
 }
 
@@ -165,8 +180,7 @@ impl Steps {
             progress.error = None;
         });
         let next = self.validate(target).await;
-        let was_answered = self.unanswered.lock().unwrap_or_else(PoisonError::into_inner).is_none();
-        if was_answered && Box::pin(self.prune_kept_services(target, overtaken)).await {
+        if Box::pin(self.prune_kept_services(target, overtaken)).await {
             return Next::Retry;
         }
         // What is known was removed all the same. What could not be looked for may run beside the leader's payload.
@@ -175,21 +189,24 @@ impl Steps {
 
     /// Applies edits of the payload to the Services that a standby keeps. Returns whether to repeat the trial.
     async fn prune_kept_services(&self, target: &Target, overtaken: &CancellationToken) -> bool {
-        // A mistaken edit must not cost an address. But the kept Service may hold the port or the quota that is lacking.
-        let is_sound = match self.validity() {
-            Validity::Valid => true,
-            Validity::Invalid { message, .. } => ["already allocated", "exceeded quota", "ResourceQuota"]
-                .iter()
-                .any(|text| message.contains(text)),
-            Validity::Unknown => false,
-        };
         let kept = || self.tracker.borrow().kept_services().count();
         let before = kept();
-        if target.settings.suspend || !is_sound || before == 0 {
+        if target.settings.suspend || before == 0 {
             return false;
         }
         let Ok(plan) = self.checks.plan(target).await else { return false };
-        let (permits, prune) = (self.write_permits(overtaken), target.settings.apply.prune);
+        let (prune, force) = (target.settings.apply.prune, target.settings.apply.force);
+        let stale = self.tracker.borrow().stale_services(&plan, prune);
+        if stale.is_empty() {
+            return false;
+        }
+        // A mistaken edit must not cost an address.
+        if let Err(failures) = self.cluster.check(&plan, self.node.snapshot().term, force).await
+            && !failures.0.iter().all(|failure| may_pass_without(&stale, failure))
+        {
+            return false;
+        }
+        let permits = self.write_permits(overtaken);
         let pruned = self.cluster.prune_kept_services(&plan, prune, &permits, SERVICE_TIMEOUT, &self.tracker);
         let Some(Err(error)) = overtaken.run_until_cancelled(pruned).await else { return kept() != before };
         warn!(%error, "cannot delete a kept Service yet");

@@ -97,8 +97,7 @@ impl Cluster {
         self.delete_services(inventory, owner, permits, timeout).await
     }
 
-    /// For a standby: deletes the kept Services that an edit has made to go with a move, and with `prune` those that have left
-    /// the payload. Their ports and their quota may be needed.
+    /// For a standby: deletes [`Progress::stale_services`]. Their ports and their quota may be needed.
     ///
     /// # Errors
     /// As [`Self::delete_all`].
@@ -110,18 +109,8 @@ impl Cluster {
         timeout: Duration,
         tracker: &Tracker,
     ) -> Result<(), DeleteError> {
-        let goes = |id: &ObjectId| match plan.objects().iter().find(|object| object.id == *id) {
-            None => prune,
-            Some(object) if object.retention().is_some() => false,
-            Some(object) => {
-                let manifest = object.manifest();
-                manifest["spec"]["type"] != "LoadBalancer"
-                    || draws_traffic(&manifest).is_some()
-                    || manifest["metadata"]["annotations"][DELETION_ANNOTATION].is_string()
-            }
-        };
         let mut inventory = Inventory::default();
-        let stale: Vec<_> = tracker.borrow().kept_services().filter(|id| goes(id)).cloned().collect();
+        let stale = tracker.borrow().stale_services(plan, prune);
         stale.iter().for_each(|id| inventory.insert(id.clone(), unverified()));
         self.delete_services(inventory, plan.owner(), permits, timeout).await?;
         tracker.send_if_modified(|progress| {
@@ -154,6 +143,21 @@ impl Progress {
     /// The Services that were kept for their address.
     pub fn kept_services(&self) -> impl Iterator<Item = &ObjectId> {
         self.stayed.iter().filter(|(id, why)| id.is("", "Service") && **why == Stay::Data).map(|(id, _)| id)
+    }
+
+    /// The kept Services that a move would delete under this plan, and with `prune` those that have left the payload.
+    pub fn stale_services(&self, plan: &Plan, prune: bool) -> Vec<ObjectId> {
+        let goes = |id: &ObjectId| match plan.objects().iter().find(|object| object.id == *id) {
+            None => prune,
+            Some(object) if object.retention().is_some() => false,
+            Some(object) => {
+                let manifest = object.manifest();
+                manifest["spec"]["type"] != "LoadBalancer"
+                    || draws_traffic(&manifest).is_some()
+                    || manifest["metadata"]["annotations"][DELETION_ANNOTATION].is_string()
+            }
+        };
+        self.kept_services().filter(|id| goes(id)).cloned().collect()
     }
 }
 

@@ -290,14 +290,14 @@ fn a_standby_keeps_an_address_until_the_service_or_the_multicluster_goes() {
             &json!({"type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80}]}),
         )
     };
-    let objects = [deployment("web"), service("front"), service("old")];
+    let objects = [deployment("web"), service("front"), service("old"), service("peers")];
     e2e(
         "a_standby_keeps_an_address_until_the_service_or_the_multicluster_goes",
         fleet(&objects),
         async |world| {
             let (user, newyork, _) = start(world).await?;
             let address = r#"--subresource status --type merge -p '{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.7"}]}}}'"#;
-            kubectl(&user, "newyork", &format!("patch service front old {address}")).await?;
+            kubectl(&user, "newyork", &format!("patch service front old peers {address}")).await?;
             let said = user.types("flagship switchover --to sheffield --dry-run").await?;
             ensure!(said.contains("Service default/front (address 192.0.2.7)"), "{said}");
             user.types("flagship switchover --to sheffield").await?;
@@ -306,6 +306,13 @@ fn a_standby_keeps_an_address_until_the_service_or_the_multicluster_goes() {
             mistaken[1]["spec"]["type"] = "Loadbalancer".into();
             set_payload(newyork, &mistaken).await?;
             world.condition("newyork", "Stalled", "True", "PayloadRefused").await?;
+            kubectl(&user, "newyork", "get service front old peers").await?;
+            // The kept copy cannot become headless in place.
+            let mut headless = objects.clone();
+            headless[3]["spec"]["type"] = "ClusterIP".into();
+            headless[3]["spec"]["clusterIP"] = "None".into();
+            set_payload(newyork, &headless).await?;
+            shows(&user, "kubectl --context newyork get service peers", "NotFound").await?;
             set_payload(newyork, &objects[..2]).await?;
             shows(&user, "kubectl --context newyork get service old", "NotFound").await?;
             kubectl(&user, "newyork", "get service front").await?;
