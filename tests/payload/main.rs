@@ -56,6 +56,7 @@ fn payloads_on_a_real_control_plane() {
         case!(volumes::pvcs_at_any_depth_survive_both_stops_and_find_their_owner_again);
         case!(volumes::pvcs_below_unreadable_cluster_scoped_and_owning_parents_are_protected);
         case!(volumes::a_volume_whose_pvc_is_deleted_is_bound_again);
+        case!(volumes::accepting_the_loss_still_protects_a_volume_whose_operator_is_gone);
         case!(volumes::an_operator_that_replaces_the_owners_holds_the_stop_until_the_volume_is_retained);
         case!(volumes::a_loss_that_cannot_be_prevented_is_an_obstacle);
         case!(kept::keys_that_others_wrote_are_kept);

@@ -293,10 +293,9 @@ fn confined(client: &kube::Client) -> Cluster {
     Cluster::new(kube::Client::new(confined, "default"), CALL_TIMEOUT, Arc::new(()))
 }
 
-pub(crate) async fn an_operator_that_replaces_the_owners_holds_the_stop_until_the_volume_is_retained(
-    client: &kube::Client,
-) {
-    let bench = bench(client, "pt-contested").await;
+/// A resource with a finalizer that owns the PVC `data`, and the owner references of that.
+async fn store_with_volume(client: &kube::Client, namespace: &str) -> (Bench, Value) {
+    let bench = bench(client, namespace).await;
     bench.run("{apiVersion: data.example.org/v1, kind: Store, metadata: {name: db, finalizers: [data.example.org/a]}}", 1).await;
     // As shipped: `edit` in the namespace, and a role for the operator's resources.
     let rules = json!([{"apiGroups": ["data.example.org"], "resources": ["stores"], "verbs": ["get", "list", "delete"]}]);
@@ -308,9 +307,43 @@ pub(crate) async fn an_operator_that_replaces_the_owners_holds_the_stop_until_th
             "subjects": [{"kind": "User", "name": "confined"}]});
         bench.write_as("test", binding).await;
     }
-    let stores = bench.objects(GROUP, "Store");
-    let owners = owned_by(&stores.get("db").await.unwrap());
+    let owners = json!(owned_by(&bench.objects(GROUP, "Store").get("db").await.unwrap()));
     bound(&bench, "operator", json!({"name": "data", "ownerReferences": owners})).await;
+    (bench, owners)
+}
+
+pub(crate) async fn accepting_the_loss_still_protects_a_volume_whose_operator_is_gone(client: &kube::Client) {
+    let (bench, owners) = store_with_volume(client, "pt-accepted").await;
+    let (cluster, permits) = (confined(client), Open::new(1));
+    let pvcs = bench.objects("v1", PVC);
+    let is_anchored = async || {
+        let owners = pvcs.get("data").await.unwrap().metadata.owner_references.unwrap_or_default();
+        owners.iter().any(|owner| owner.kind == "Namespace")
+    };
+    let operator = async {
+        until("the PVC is anchored", async || is_anchored().await).await;
+        let patch =
+            json!({"apiVersion": "v1", "kind": PVC, "metadata": {"name": "data", "ownerReferences": owners}});
+        bench.write_as("operator", patch).await;
+    };
+    let stop = cluster.delete_all(&bench.owner, &permits, TIMEOUT, &bench.tracker);
+    let ((), stopped) = tokio::join!(operator, stop);
+    assert!(matches!(stopped, Err(DeleteError::Stuck { .. })) && !is_anchored().await, "{stopped:?}");
+
+    let (cluster, stores) = (cluster.accepting_volume_loss(true), bench.objects(GROUP, "Store"));
+    let is_deleted = async || stores.get("db").await.unwrap().metadata.deletion_timestamp.is_some();
+    tokio::select! {
+        stopped = cluster.delete_all(&bench.owner, &permits, TIMEOUT, &bench.tracker) => panic!("{stopped:?}"),
+        () = until("the resource is deleted", async || is_deleted().await) => {}
+    }
+    assert!(is_anchored().await);
+}
+
+pub(crate) async fn an_operator_that_replaces_the_owners_holds_the_stop_until_the_volume_is_retained(
+    client: &kube::Client,
+) {
+    let (bench, owners) = store_with_volume(client, "pt-contested").await;
+    let stores = bench.objects(GROUP, "Store");
     let (cluster, inventory) = (confined(client), bench.tracker.borrow().inventory.clone());
     let found = cluster.volumes_at_risk(&bench.owner, &inventory, VolumeAccess::DryRun).await.unwrap();
     assert!(

@@ -156,7 +156,11 @@ impl Deletion<'_> {
     /// For a PVC whose operator replaces the owner references, and so removes the anchor: only its volume can be saved.
     async fn retain_instead(&self, volume: &Volume, label: &str) -> Result<(), DeleteError> {
         match Box::pin(self.retain(volume, label)).await {
-            Err(DeleteError::Api(error)) if !error.is_transient() && !self.cluster.accepts_volume_loss => {
+            // The operator may be gone by now, and then the anchor holds.
+            Err(DeleteError::Api(error)) if !error.is_transient() && self.cluster.accepts_volume_loss => {
+                Box::pin(self.protect(volume, label)).await
+            }
+            Err(DeleteError::Api(error)) if !error.is_transient() => {
                 let what = format!(
                     "the owner of {} (its operator removes the protection: apply deploy/extra/volumes.yaml, or override the \
                      preflight check volumes to accept the loss)",
