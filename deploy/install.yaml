@@ -126,10 +126,10 @@ metadata:
     app.kubernetes.io/name: flagship
     app.kubernetes.io/part-of: kube-vip-multi-cluster
 rules:
-  # One replica lease per member: of several replicas, one acts.
+  # Of several replicas, one acts for a member. With list and watch, one Lease per replica is renewed for all members.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, create, update, delete]
+    verbs: [get, list, watch, create, update, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -116,8 +116,12 @@ mod payload {
 }
 mod replica {
     pub(crate) mod api_node;
+    mod directory;
     pub(crate) mod lease;
     pub(crate) mod lease_watch;
+    mod process_lease;
+    mod record;
+    pub(crate) mod replicas;
     pub(crate) mod standby_lease;
 }
 mod supervisor {

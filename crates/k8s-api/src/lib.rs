@@ -38,13 +38,16 @@ pub use marks::{
     ADMIT_ANNOTATION, APPLIED_ANNOTATION, BY_RANK_ANNOTATION, Command, CommandError, DELETION_ANNOTATION,
     FAILBACK_JOB_WAIT_ANNOTATION, FENCING_MARK, FIELD_MANAGER, FINALIZER, FOLLOWS_LABEL, FORGET_ANNOTATION,
     LEADER_ANNOTATION, MULTICLUSTER_LABEL, NODE_ANNOTATION, OUTSIDE_ANNOTATION, RECREATE_ANNOTATION,
-    TERM_ANNOTATION, UNABLE_ANNOTATION, lease_name, owner_label, second_lease_name,
+    TERM_ANNOTATION, UNABLE_ANNOTATION, lease_name, owner_label, second_lease_name, short_hash,
 };
 pub use orders::{
     FORCE_LEAD_ANNOTATION, MemberNameText, OperatorOrder, OrderAnswer, OrderError, OrderKind,
     PAUSE_ANNOTATION, RESUME_ANNOTATION, SWITCHOVER_ANNOTATION, verb,
 };
-pub use replicas::{LOCAL_LEASE, LOCAL_LEASE_POLL};
+pub use replicas::{
+    DELEGATE_ANNOTATION, DELEGATED_SECONDS, LOCAL_LEASE, LOCAL_LEASE_POLL, PROCESS_LEASE_LABEL,
+    process_lease_of,
+};
 pub use serving::{MIN_AVAILABLE_ANNOTATION, ServingStatus, WorkloadStatus};
 pub use settings::{ApplySettings, FieldError, PayloadSource, ServiceKey, Settings, SourceKind};
 pub use spec::{

@@ -55,10 +55,14 @@ pub fn owner_label(namespace: &str, name: &str) -> String {
     if full.len() <= LABEL_VALUE_MAX {
         return full;
     }
-    let digest = Sha256::digest(full.as_bytes());
-    let hash: String = digest.iter().take(HASH_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect();
+    let hash = short_hash(&full);
     let begin: String = full.chars().take(LABEL_VALUE_MAX - HASH_DIGITS - 1).collect();
     format!("{begin}_{hash}")
+}
+
+/// The first 16 hexadecimal digits of a name's SHA-256.
+pub fn short_hash(name: &str) -> String {
+    Sha256::digest(name.as_bytes()).iter().take(HASH_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The name of the Lease that a member's daemon renews. A namespace has no dot, so no two members share one.

@@ -1,10 +1,11 @@
-//! Replicas of one member: whether a second one can stop the payload in time when the first has died.
+//! Replicas of one member: their Leases, and whether a second one can stop the payload in time when the first has died.
 
 use std::time::Duration;
 
 use flagship_types::quorum::{
     SELF_STOP_PERCENT, STOP_MARGIN, SUCCESSOR_WAIT_PERCENT, pods_time, self_stop_after, successor_wait,
 };
+use k8s_openapi::api::coordination::v1::Lease;
 
 use crate::settings::FieldError;
 use crate::status::exact_duration;
@@ -13,6 +14,24 @@ use crate::status::exact_duration;
 pub const LOCAL_LEASE: Duration = Duration::from_secs(2);
 /// How often a replica renews its Lease, or looks whether it may take that of another.
 pub const LOCAL_LEASE_POLL: Duration = Duration::from_millis(500);
+
+/// Label on a process Lease: the Lease whose renewals stand for all members that one replica acts for.
+pub const PROCESS_LEASE_LABEL: &str = "kube-vip.io/process-lease";
+/// Annotation on a member's Lease that is not renewed itself: the name of its process Lease, a space, and the holder.
+pub const DELEGATE_ANNOTATION: &str = "kube-vip.io/renewed-with";
+/// The `leaseDurationSeconds` of such a Lease: the longest that replicas wait which do not know the annotation.
+pub const DELEGATED_SECONDS: i32 = 60;
+
+/// The process Lease, in the same namespace, whose renewals stand for this member's Lease.
+pub fn process_lease_of(lease: &Lease) -> Option<&str> {
+    let (name, by) = lease.metadata.annotations.as_ref()?.get(DELEGATE_ANNOTATION)?.split_once(' ')?;
+    let spec = lease.spec.as_ref()?;
+    // An older replica that takes the Lease leaves the annotation in place.
+    let is_current =
+        spec.holder_identity.as_deref() == Some(by) && spec.lease_duration_seconds == Some(DELEGATED_SECONDS);
+    let is_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.');
+    (is_current && is_name).then_some(name)
+}
 
 /// Refuses a lease and a stop grace with which a second replica comes too late. The voters may have renewed the lease
 /// right before the active replica died: then the other one takes the replica lease over, learns of nothing but that the

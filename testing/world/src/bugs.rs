@@ -95,6 +95,13 @@ mod planted {
         controller("DroppedUnnoticed", PlantedBug::DroppedUnnoticed, "old-definition", "OnePayload"),
         controller("ArrivalsOverlooked", PlantedBug::ArrivalsOverlooked, "restored", "OnePayload"),
         controller("FreeMeansHeld", PlantedBug::FreeMeansHeld, "lease-in-a-stop", "Permitted"),
+        controller(
+            "OlderReplicaOverlooked",
+            PlantedBug::OlderReplicaOverlooked,
+            "stuck-rollback",
+            "OneReplica",
+        ),
+        controller("DelegateIgnored", PlantedBug::DelegateIgnored, "stuck-upgrade", "OneReplica"),
         election("BarForgotten", ElectionBug::BarForgotten, "full-then-forgotten", "HeldBack"),
         election("OwedForgotten", ElectionBug::OwedForgotten, "voter-restarts", "OnePayload"),
         election("GraceNotWaited", ElectionBug::GraceNotWaited, "voter-restarts", "OnePayload"),

@@ -19,9 +19,11 @@ use crate::world::World;
 
 mod harm;
 mod lead;
+mod replicas;
 
 use harm::{NoHarm, Recovers, stops_serving_pods};
 use lead::KeepsLead;
+use replicas::OneReplica;
 
 /// What can be violated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
@@ -40,6 +42,8 @@ pub(crate) enum Invariant {
     ComesBack,
     /// Payload is written only under the term that is stored, by the replica that has the replica lease.
     Permitted,
+    /// A member's Lease is not taken from a replica that is undisturbed, and so still acts.
+    OneReplica,
     /// A stop is not said to be over while an object or a pod is left.
     StoppedIsGone,
     /// The condition SplitBrainProtected does not stay True while two payloads run.
@@ -111,6 +115,7 @@ pub(crate) struct Checks {
     keeps_lead: KeepsLead,
     no_harm: NoHarm,
     recovers: Recovers,
+    one_replica: OneReplica,
     sights: Vec<Sight>,
     /// Since when two payloads run.
     two_since: Option<Duration>,
@@ -131,6 +136,7 @@ impl Checks {
             keeps_lead: KeepsLead::new(plan.clusters),
             no_harm: NoHarm::new(plan),
             recovers: Recovers::new(plan),
+            one_replica: OneReplica::new(plan.clusters),
             sights: (0..plan.clusters).map(|_| Sight::default()).collect(),
             two_since: None,
             found: BTreeMap::new(),
@@ -145,6 +151,7 @@ impl Checks {
         }
         found.extend(self.no_harm.observe(world).map(|text| (Invariant::NoHarm, text)));
         found.extend(self.recovers.observe(world).map(|text| (Invariant::Recovers, text)));
+        found.extend(self.one_replica.observe(world).map(|text| (Invariant::OneReplica, text)));
         for site in &world.sites {
             self.look_at(world, site, &mut found);
         }

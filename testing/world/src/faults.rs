@@ -45,6 +45,7 @@ enum Undo {
     Revert(Edit),
     Admit(Objector),
     SetClock,
+    Upgrade,
 }
 
 impl World {
@@ -129,6 +130,10 @@ impl World {
                 site.roll_out(now);
                 Undo::Nothing
             }
+            Fault::OlderRelease => {
+                site.starts_older = true;
+                Undo::Upgrade
+            }
             Fault::Drained(which) => drain(site, site.node_of(*which), now),
             Fault::NodeDead(which) => power_off(site, site.node_of(*which), now),
             Fault::Edited(edit) => self.edit_payload(*edit, true),
@@ -211,6 +216,7 @@ impl World {
                 }
             }),
             Undo::SetClock => site.wall_ahead = 0,
+            Undo::Upgrade => site.starts_older = false,
         }
     }
 

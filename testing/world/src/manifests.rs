@@ -33,6 +33,12 @@ pub(crate) fn member(number: ClusterId, plan: &Plan) -> Value {
     json!({"apiVersion": "kube-vip.io/v1alpha1", "kind": "MultiCluster", "metadata": {}, "spec": spec})
 }
 
+/// An object that a daemon takes the Leases of, and then leaves alone: its callsign is invalid.
+pub(crate) fn idle_member() -> Value {
+    let spec = json!({"port": 9990, "callsign": "not a name"});
+    json!({"apiVersion": "kube-vip.io/v1alpha1", "kind": "MultiCluster", "metadata": {}, "spec": spec})
+}
+
 /// How long the members let a payload be unhealthy before they move it.
 pub(crate) fn promote_timeout(plan: &Plan) -> Option<Duration> {
     let member: MultiCluster = serde_json::from_value(member(0, plan)).ok()?;

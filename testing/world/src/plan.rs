@@ -19,6 +19,9 @@ pub(crate) struct Plan {
     pub(crate) clusters: usize,
     /// Replicas of the daemon in each.
     pub(crate) replicas: usize,
+    /// More MultiClusters in each cluster, which only hold their Leases. With any, the daemon has a process Lease.
+    #[serde(default)]
+    pub(crate) neighbours: usize,
     /// Mode Quorum, with all members as voters; else Availability.
     pub(crate) quorum: bool,
     pub(crate) payload: Payload,
@@ -135,6 +138,8 @@ pub(crate) enum Fault {
     Throttled { percent: u64 },
     /// A rolling update of the daemon.
     Rollout,
+    /// Daemons that start meanwhile handle Leases as release ed2d73d does.
+    OlderRelease,
     /// This replica's node is drained, and uncordoned afterwards.
     Drained(Which),
     /// This replica's node loses power, with the replica and the payload's pods on it.
@@ -181,9 +186,9 @@ impl Plan {
         let mode = if self.quorum { "Quorum" } else { "Availability" };
         let Payload { pods, grace_seconds, ends_in_ms, .. } = self.payload;
         let mut lines = vec![format!(
-            "plan {}: {} clusters with {} replicas each, mode {mode}; {pods} pods with {grace_seconds} s of grace, \
+            "plan {}: {} clusters with {} replicas and {} more members each, mode {mode}; {pods} pods with {grace_seconds} s of grace, \
              which end within {ends_in_ms} ms",
-            self.name, self.clusters, self.replicas
+            self.name, self.clusters, self.replicas, self.neighbours
         )];
         lines.extend(self.faults.iter().map(|timed| {
             let Timed { at_ms, lasts_ms, whose, fault } = timed;

@@ -18,6 +18,10 @@ const SETTLED: u64 = millis(timings::SETTLED);
 /// Within so long all faults of a plan begin.
 const SEASON: u64 = 40_000;
 
+/// Without a process Lease, with one, and with so many members that their own Leases are never rewritten.
+const NEIGHBOURS: [usize; 4] = [0, MANY, 1, MANY];
+pub(crate) const MANY: usize = 8;
+
 /// Names a kind of plan, and draws the faults of one.
 type Kind = (&'static str, fn(&mut Draft));
 
@@ -84,6 +88,7 @@ pub(crate) fn draw(seed: u64, name: Option<&str>) -> Option<Plan> {
         name: kinds.iter().map(|(name, _)| *name).collect::<Vec<_>>().join("+"),
         clusters: if rng.random_range(0..4) == 0 { 2 } else { 3 },
         replicas: rng.random_range(1..3),
+        neighbours: NEIGHBOURS[usize::try_from(seed / 2).ok()? % NEIGHBOURS.len()],
         quorum: rng.random_range(0..3) > 0,
         payload: Payload {
             pods: rng.random_range(1..3),

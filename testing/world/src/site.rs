@@ -8,7 +8,7 @@ use flagship_k8s_api::lease_name;
 use serde_json::Value;
 
 use crate::api::{Cluster, DAEMON_NAMESPACE, DEFINITIONS, Key, node_name};
-use crate::manifests::member;
+use crate::manifests::{idle_member, member};
 use crate::net::{ClusterId, NetJoiner, Network, ProcessId};
 use crate::observer::ReadinessProbe;
 use crate::plan::{Plan, Which};
@@ -76,6 +76,8 @@ pub(crate) struct Site {
     network: Network,
     /// How far the wall clock of new processes is ahead, in nanoseconds.
     pub(crate) wall_ahead: i64,
+    /// New processes are of release ed2d73d.
+    pub(crate) starts_older: bool,
 }
 
 /// The names of members, by number.
@@ -100,6 +102,9 @@ impl Site {
             let definition = serde_json::to_value(flagship_k8s_api::crd()).unwrap_or_default();
             server.place(&Key::new(DEFINITIONS, "", MEMBERS), definition);
             server.place(&Key::new(MEMBERS, NAMESPACE, name), member(number, plan));
+            for neighbour in 0..plan.neighbours {
+                server.place(&Key::new(MEMBERS, NAMESPACE, &format!("neighbour-{neighbour}")), idle_member());
+            }
         });
         let replicas = (0..plan.replicas).map(Replica::on).collect();
         Self {
@@ -111,6 +116,7 @@ impl Site {
             outdated: Vec::new(),
             network,
             wall_ahead: 0,
+            starts_older: false,
         }
     }
 
@@ -126,7 +132,7 @@ impl Site {
 
     /// Whether a key is of what the daemon writes for itself.
     pub(crate) fn is_daemons_own(&self, key: &Key) -> bool {
-        *key == self.member() || key.resource == LEASES || key.resource.starts_with("events")
+        key.resource == MEMBERS || key.resource == LEASES || key.resource.starts_with("events")
     }
 
     /// Starts the replica at a place, unless it runs. A new pod has a new name, a container that starts again keeps it.
@@ -150,12 +156,13 @@ impl Site {
             on_shutdown: OnShutdown::Hold,
         };
         let joiner = NetJoiner { cluster: self.number, process: replica.id, network: self.network.clone() };
-        let (cluster, process) = (self.cluster.clone(), replica.id);
+        let (cluster, process, is_older) = (self.cluster.clone(), replica.id, self.starts_older);
         replica.probe = Arc::default();
         let probe = Arc::clone(&replica.probe);
         replica.process = Some(Process::start(now, self.wall_ahead, |end| async move {
             let client = cluster.client(process);
-            Controller::new(client, options, Arc::new(joiner), probe).run(end).await;
+            let controller = Controller::new(client, options, Arc::new(joiner), probe);
+            if is_older { controller.without_process_lease() } else { controller }.run(end).await;
         }));
     }
 

@@ -50,6 +50,11 @@ where
         .boxed()
 }
 
+/// Whether the permission to list or to watch is missing.
+pub(crate) fn is_forbidden(error: &Error) -> bool {
+    matches!(error, Error::InitialListFailed(kube::Error::Api(status)) | Error::WatchStartFailed(kube::Error::Api(status)) if status.code == 403)
+}
+
 struct Watch<K> {
     start: Box<dyn Fn() -> Events<K> + Send>,
     events: Events<K>,

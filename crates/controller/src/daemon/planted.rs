@@ -21,6 +21,10 @@ pub enum PlantedBug {
     ArrivalsOverlooked,
     /// Whether the API server would take the deletes of a stop is never tried.
     StopsUntried,
+    /// Members' Leases stay unrenewed although a replica of an older release waits for them.
+    OlderReplicaOverlooked,
+    /// A member's Lease that names a process Lease is judged by its own age.
+    DelegateIgnored,
 }
 
 #[cfg(feature = "planted-bugs")]

@@ -11,7 +11,7 @@ use crate::daemon::ports::{Joined, Joiner, MemberStart};
 use crate::fixtures::{Joins, Sends, api_server, context, link_up, refusal, unsigned};
 use crate::member::self_stop::tests::{Refuses, Server, bench};
 use crate::replica::lease::tests::lease_answer;
-use crate::supervisor::worker::Worker;
+use crate::supervisor::worker::{Shared, Worker};
 
 /// Starts nodes; sheffield is linked to each from the start. Remembers what is sent to it.
 #[derive(Clone, Default)]
@@ -110,7 +110,8 @@ async fn leaving(server: &Server, answers: Option<Refuses>, limit: Duration) -> 
     context.shutdown.cancel();
     bench.session.context = Arc::clone(&context);
     let (identity, object) = (bench.session.identity.clone(), bench.session.object.clone());
-    let worker = Worker { context, identity, object, gone: CancellationToken::new() };
+    let worker =
+        Worker { context, identity, object, gone: CancellationToken::new(), shared: Shared::default() };
     let caller = bench.session.caller.clone();
     server.refuse(answers);
     let leaving = worker.leave(&mut bench.session, &caller);

@@ -1,7 +1,6 @@
 //! Whether the only API server of this cluster runs on one node, and on which: a daemon that dies with it takes the way along
 //! on which another replica would stop the payload.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
@@ -20,11 +19,7 @@ const AGAIN: Duration = Duration::from_secs(300);
 const AFTER_FAILURE: Duration = Duration::from_secs(30);
 
 /// Tells the node's name for as long as this is polled; `None`: there are more, or none that is known.
-pub(crate) async fn look_out(
-    client: Client,
-    caller: Caller,
-    told: watch::Sender<Option<String>>,
-) -> Infallible {
+pub(crate) async fn look_out(client: Client, caller: Caller, told: watch::Sender<Option<String>>) {
     let nodes: Api<Node> = Api::all(client);
     let params = ListParams::default().labels(LABEL).limit(2);
     loop {

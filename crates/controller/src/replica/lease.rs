@@ -4,10 +4,16 @@
 //! It is of no help against a process that stood still and does not know yet that it was replaced: for that there are
 //! terms and write permits.
 
+mod delegation;
+
 use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flagship_k8s_api::{LOCAL_LEASE, LOCAL_LEASE_POLL, NODE_ANNOTATION, UNABLE_ANNOTATION};
+use flagship_k8s_api::{
+    DELEGATE_ANNOTATION, DELEGATED_SECONDS, LOCAL_LEASE, LOCAL_LEASE_POLL, NODE_ANNOTATION, UNABLE_ANNOTATION,
+};
 use flagship_types::Instant as BootInstant;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -25,13 +31,14 @@ use crate::daemon::planted::{self, PlantedBug};
 use crate::daemon::relist::Relist;
 use crate::daemon::tasks::tell;
 pub(crate) use crate::replica::lease_watch::ReplicaLeaseWatch;
+use crate::replica::process_lease::TIMEOUT as RENEWAL_TIMEOUT;
+use crate::replica::record::{annotate, holder, node_of};
+use crate::replica::replicas::Replicas;
 
 /// How long a lease that is not renewed keeps others out.
 const DURATION: Duration = LOCAL_LEASE;
 /// How often it is renewed: three renewals may be lost.
 const RENEWAL: Duration = LOCAL_LEASE_POLL;
-/// A renewal that takes longer is given up and tried again.
-const RENEWAL_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// How long a Lease lasts, and how often it is renewed or looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +55,8 @@ pub(crate) struct Holder {
     pub name: String,
     /// Where it runs, if it said so.
     pub node: Option<String>,
+    /// It sees by this replica's process Lease that it waits, so no standby Lease is needed.
+    pub sees_claims: bool,
 }
 
 /// What to do about a Lease that was read.
@@ -79,9 +88,9 @@ fn decide(spec: Option<&LeaseSpec>, holder: &str, unchanged: Duration) -> Decisi
 
 /// One member's Lease, as this process sees it.
 pub(crate) struct ReplicaLease {
-    api: Api<Lease>,
-    caller: Caller,
-    name: String,
+    pub(super) api: Api<Lease>,
+    pub(super) caller: Caller,
+    pub(super) name: String,
     /// The name of this process.
     pub(super) holder: String,
     /// Where this process runs, if it knows.
@@ -104,17 +113,12 @@ pub(crate) struct ReplicaLease {
     active: Option<watch::Receiver<Option<Holder>>>,
     /// For the standby lease: why this replica could not stop the payload now.
     unable: Option<watch::Receiver<Option<String>>>,
-}
-
-/// The node of the process that holds a Lease, if it said so.
-pub(crate) fn node_of(lease: &Lease) -> Option<String> {
-    let node = lease.metadata.annotations.as_ref()?.get(NODE_ANNOTATION)?;
-    (!node.is_empty()).then(|| node.clone())
-}
-
-/// Why its holder could not stop the payload, if it said so.
-pub(crate) fn unable(lease: &Lease) -> Option<String> {
-    lease.metadata.annotations.as_ref()?.get(UNABLE_ANNOTATION).cloned()
+    /// `None`: process Leases are neither written nor understood.
+    pub(super) replicas: Option<Arc<Replicas>>,
+    /// For a replica lease that may name this process's Lease: the name of the member's standby Lease.
+    delegates: Option<String>,
+    /// The process Lease stands for it now.
+    is_following: Arc<AtomicBool>,
 }
 
 /// What a renewal showed.
@@ -149,6 +153,9 @@ impl ReplicaLease {
             elsewhere,
             active,
             unable,
+            replicas: None,
+            delegates: None,
+            is_following: Arc::default(),
         }
     }
 
@@ -170,6 +177,16 @@ impl ReplicaLease {
     /// Reports outages and restores of the API server to these watches.
     pub(crate) fn reporting_to(self, relist: Relist) -> Self {
         Self { relist, ..self }
+    }
+
+    /// Lets it understand process Leases.
+    pub(crate) fn among(self, replicas: Option<Arc<Replicas>>) -> Self {
+        Self { replicas, ..self }
+    }
+
+    /// Lets this process's Lease stand for it, unless an older replica holds the standby Lease of this name.
+    pub(crate) fn delegating(self, standby_lease: String) -> Self {
+        Self { delegates: Some(standby_lease), ..self }
     }
 
     /// Held by a process on this node.
@@ -205,7 +222,7 @@ impl ReplicaLease {
     /// Waits until the lease is ours. Cancel by dropping.
     pub(crate) async fn acquire(&mut self) {
         let mut unchanged_since = Instant::now();
-        let mut told = false;
+        let (mut told, mut ending) = (false, None);
         loop {
             let version = self.version();
             let wait = match self.read().await {
@@ -213,7 +230,25 @@ impl ReplicaLease {
                     if self.version() != version {
                         unchanged_since = Instant::now();
                     }
-                    self.try_take(&mut unchanged_since).await
+                    if self.is_held_by_another() && !std::mem::replace(&mut told, true) {
+                        info!(
+                            lease = self.name,
+                            holder = self.holder_seen(),
+                            "another process serves this member; waiting"
+                        );
+                    }
+                    // The old value goes only now, so the wait for one process Lease is not interrupted.
+                    drop(std::mem::replace(&mut ending, self.foreign_delegate()));
+                    match &ending {
+                        Some(ending) => {
+                            self.tell_holder();
+                            if !self.outlast_delegate(ending, unchanged_since).await {
+                                continue;
+                            }
+                            self.take(&mut unchanged_since).await
+                        }
+                        None => self.try_take(&mut unchanged_since).await,
+                    }
                 }
                 Err(error) => {
                     warn!(lease = self.name, %error, "cannot read the lease");
@@ -226,30 +261,30 @@ impl ReplicaLease {
                 info!(lease = self.name, holder = self.holder, "lease taken");
                 return;
             };
-            if !told {
-                info!(
-                    lease = self.name,
-                    holder = self.holder_seen(),
-                    "another process serves this member; waiting"
-                );
-                told = true;
-            }
-            if !self.holder_seen().is_empty() {
-                let node = self.seen.as_ref().and_then(node_of);
-                let holder = Some(Holder { name: self.holder_seen().to_owned(), node });
-                tell(&self.elsewhere, holder);
-            }
+            self.tell_holder();
             tokio::time::sleep(wait).await;
+        }
+    }
+
+    fn tell_holder(&self) {
+        if !self.holder_seen().is_empty() {
+            let (name, node) = (self.holder_seen().to_owned(), self.seen.as_ref().and_then(node_of));
+            tell(&self.elsewhere, Some(Holder { name, node, sees_claims: self.holder_sees_claims() }));
         }
     }
 
     /// Like [`Self::acquire`], but only after any other replica would have renewed or taken the lease.
     pub(crate) async fn acquire_last(&mut self) {
-        let mut unchanged_since = Instant::now();
+        let (mut unchanged_since, mut ending) = (Instant::now(), None);
         loop {
             let version = self.version();
-            if !self.look().await || self.version() != version {
+            let has_changed = !self.look().await || self.version() != version;
+            drop(std::mem::replace(&mut ending, self.foreign_delegate()));
+            if has_changed {
                 unchanged_since = Instant::now();
+            } else if ending.as_ref().is_some_and(|ending| !ending.over.is_cancelled()) {
+                unchanged_since =
+                    unchanged_since.max(Instant::now().checked_sub(DURATION).unwrap_or(unchanged_since));
             } else if unchanged_since.elapsed() >= DURATION + RENEWAL * 3 / 2 {
                 if self.write(true).await.is_ok() {
                     return;
@@ -266,18 +301,20 @@ impl ReplicaLease {
         let unchanged = if self.is_worth_more() { Duration::MAX } else { unchanged_since.elapsed() };
         match decide(spec, &self.holder, unchanged) {
             Decision::Wait(wait) => Some(wait),
-            Decision::Take => match self.write(true).await {
-                Ok(()) => None,
-                Err(error) => {
-                    debug!(lease = self.name, %error, "cannot take the lease");
-                    if matches!(error, CallError::Timeout(_)) {
-                        // Writes hang, so the holder could not renew either: it goes first when they work again.
-                        *unchanged_since = Instant::now();
-                    }
-                    Some(self.timing.renewal)
-                }
-            },
+            Decision::Take if self.holder_seen().is_empty() && self.defers(unchanged) => Some(RENEWAL / 2),
+            Decision::Take => self.take(unchanged_since).await,
         }
+    }
+
+    /// Writes our name into it; otherwise how long to wait before looking again.
+    async fn take(&mut self, unchanged_since: &mut Instant) -> Option<Duration> {
+        let error = self.write(true).await.err()?;
+        debug!(lease = self.name, %error, "cannot take the lease");
+        if matches!(error, CallError::Timeout(_)) {
+            // Writes hang, so the holder could not renew either: it goes first when they work again.
+            *unchanged_since = Instant::now();
+        }
+        Some(self.timing.renewal)
     }
 
     /// Whether this process takes the standby lease although its holder still renews it. It does if that holder acts by
@@ -413,6 +450,7 @@ impl ReplicaLease {
     /// lease when `stop` is dropped or set, so that it can be released.
     pub(crate) async fn keep(self, lost: watch::Sender<Option<String>>, stop: CancellationToken) -> Self {
         let (confirm, acts) = (self.confirm_while_late(), self.active.is_none());
+        let _counted = self.replicas.as_ref().filter(|_| acts).map(Replicas::act);
         tokio::select! {
             biased;
             lease = self.renew_until(lost, stop) => lease,
@@ -427,12 +465,13 @@ impl ReplicaLease {
                 .reporting_to(self.relist.clone());
         reader.is_stuck = self.is_stuck;
         let (renewed, confirmed) = (self.renewed.subscribe(), self.confirmed.clone());
+        let is_following = Arc::clone(&self.is_following);
         async move {
             loop {
                 tokio::time::sleep(RENEWAL).await;
                 let sent = flagship_node::boot_now();
                 let is_late = renewed.borrow().is_some_and(|at| sent.since(at) >= DURATION / 2);
-                if is_late && reader.look().await {
+                if is_late && !is_following.load(Ordering::Relaxed) && reader.look().await {
                     confirmed.send_replace(reader.is_unclaimed().then_some(sent));
                 }
             }
@@ -442,13 +481,22 @@ impl ReplicaLease {
     async fn renew_until(mut self, lost: watch::Sender<Option<String>>, stop: CancellationToken) -> Self {
         let mut due = tokio::time::interval(self.timing.renewal);
         due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        // After a failed write, the Lease may say something else than was last seen.
+        let mut is_as_seen = true;
         loop {
-            tokio::select! {
-                _ = due.tick() => {}
-                () = stop.cancelled() => return self,
+            let next = async {
+                due.tick().await;
+                if is_as_seen {
+                    self.follow_delegate().await;
+                }
+            };
+            if stop.run_until_cancelled(next).await.is_none() {
+                return self;
             }
             // Not cancelled in the middle: what was written must be known for the release.
-            match self.renew().await {
+            let renewal = self.renew().await;
+            is_as_seen = renewal == Renewal::Held;
+            match renewal {
                 Renewal::Held => {}
                 Renewal::Unknown => debug!(lease = self.name, "lease not renewed; going on"),
                 Renewal::Lost(holder) => {
@@ -469,8 +517,7 @@ impl ReplicaLease {
     }
 
     fn holder_seen(&self) -> &str {
-        let spec = self.seen.as_ref().and_then(|lease| lease.spec.as_ref());
-        spec.and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
+        self.seen.as_ref().map(holder).unwrap_or_default()
     }
 
     async fn read(&mut self) -> Result<(), CallError> {
@@ -505,16 +552,19 @@ impl ReplicaLease {
             spec.lease_transitions = Some(spec.lease_transitions.unwrap_or(0).saturating_add(1));
         }
         spec.holder_identity = Some(self.holder.clone());
-        spec.lease_duration_seconds = i32::try_from(self.timing.duration.as_secs()).ok();
+        let delegate = self.wanted_delegate().map(|name| format!("{name} {}", self.holder));
+        spec.lease_duration_seconds = match delegate {
+            Some(_) => Some(DELEGATED_SECONDS),
+            None => i32::try_from(self.timing.duration.as_secs()).ok(),
+        };
         spec.renew_time = Some(now);
-        let annotations = lease.metadata.annotations.get_or_insert_default();
-        let unable = self.unable.as_ref().and_then(|unable| unable.borrow().clone());
-        for (annotation, value) in [(NODE_ANNOTATION, self.node.clone()), (UNABLE_ANNOTATION, unable)] {
-            match value {
-                Some(value) => annotations.insert(annotation.into(), value),
-                None => annotations.remove(annotation),
-            };
-        }
+        annotate(&mut lease, DELEGATE_ANNOTATION, delegate);
+        annotate(&mut lease, NODE_ANNOTATION, self.node.clone());
+        annotate(
+            &mut lease,
+            UNABLE_ANNOTATION,
+            self.unable.as_ref().and_then(|unable| unable.borrow().clone()),
+        );
         let params = PostParams::default();
         let written = if self.seen.is_some() {
             self.caller

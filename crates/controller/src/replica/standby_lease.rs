@@ -3,22 +3,28 @@
 //!
 //! A standby replica on the same node takes over when the acting one ends in order, but a node that dies takes both
 //! along. So a replica on another node takes the standby lease from one on the same node.
+//!
+//! Where a process Lease stands for the member's replica lease, that of the waiting replica says all this instead (E134).
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use flagship_k8s_api::second_lease_name;
+use flagship_k8s_api::{PROCESS_LEASE_LABEL, second_lease_name, short_hash};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
+use kube::api::ListParams;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use crate::api::request::Caller;
+use crate::api::request::{CallError, Caller, Verb};
 use crate::daemon::context::{Context, Identity};
 use crate::daemon::tasks::{tell, until};
-use crate::replica::lease::{Holder, ReplicaLease, Timing, node_of, unable};
+use crate::replica::directory::Waiter;
+use crate::replica::lease::{Holder, ReplicaLease, Timing};
+use crate::replica::process_lease::TIMEOUT;
+use crate::replica::record::{Claims, holder, node_of, unable};
 
 /// Two renewals may be lost. It is renewed less often than the replica lease: nobody acts by it, it only tells who
 /// waits (E123).
@@ -58,14 +64,78 @@ pub(crate) fn of(context: &Context, member: &Identity, caller: &Caller) -> Repli
 /// Whether another replica has just renewed it. [`look_out`] sees a new one up to two polls later, and a drain evicts the
 /// acting replica as soon as the new one is ready. Clock skew does little harm: the takeover itself is checked (E57).
 pub(crate) async fn is_fresh(mut lease: ReplicaLease) -> bool {
-    let is_held = lease.look().await && lease.is_held_by_another();
-    let renewed = lease.seen.and_then(|lease| lease.spec?.renew_time).filter(|_| is_held);
+    let claimed = is_claimed(&lease);
+    let (is_read, claimed) = tokio::join!(lease.look(), claimed);
+    (is_read && lease.is_held_by_another() && lease.seen.as_ref().is_some_and(was_just_renewed))
+        || claimed.unwrap_or(false)
+}
+
+/// Whether another replica waits, or may.
+pub(crate) async fn another_waits(mut lease: ReplicaLease) -> bool {
+    !lease.look().await
+        || lease.is_held_by_another()
+        || is_claimed(&lease).await.unwrap_or_else(|error| error.code() != 403)
+}
+
+fn was_just_renewed(lease: &Lease) -> bool {
+    let renewed = lease.spec.as_ref().and_then(|spec| spec.renew_time.as_ref());
     renewed.is_some_and(|at| Timestamp::now().duration_since(at.0).unsigned_abs() < TIMING.duration)
 }
 
-/// Once another replica is seen to act: shows that this one waits, by holding the standby lease for as long as this is
-/// polled.
-pub(crate) async fn wait_visibly(lease: ReplicaLease, mut active: watch::Receiver<Option<Holder>>) {
+/// Asks whether another replica's process Lease says that it waits for the member.
+fn is_claimed(lease: &ReplicaLease) -> impl Future<Output = Result<bool, CallError>> + use<> {
+    let (api, caller) = (lease.api.clone(), lease.caller.clone());
+    let (own, member) = (lease.holder.clone(), short_hash(&lease.name));
+    async move {
+        let params = ListParams::default().labels(PROCESS_LEASE_LABEL);
+        let leases = caller.call_within(TIMEOUT, Verb::Get, api.list(&params)).await?;
+        Ok(leases.iter().any(|lease| {
+            !["", own.as_str()].contains(&holder(lease))
+                && was_just_renewed(lease)
+                && Claims::of(lease).is_some_and(|claims| claims.waits.contains_key(&member))
+        }))
+    }
+}
+
+/// Once another replica is seen to act: shows that this one waits, in the way which that one sees.
+pub(crate) async fn announce(
+    lease: impl Fn() -> ReplicaLease,
+    mut active: watch::Receiver<Option<Holder>>,
+    unable: watch::Receiver<Option<String>>,
+) -> Infallible {
+    until(&mut active, Option::is_some).await;
+    let claim = async {
+        let lease = lease();
+        match &lease.replicas {
+            Some(replicas) => replicas.wait_for(&lease.name, unable.clone()).await,
+            None => std::future::pending().await,
+        }
+    };
+    let hold = async {
+        loop {
+            until(&mut active, |active| needs_standby_lease(active.as_ref())).await;
+            let visibly = wait_visibly(lease().saying(unable.clone()), active.clone());
+            tokio::select! {
+                () = visibly => {}
+                () = until(&mut active, |active| !needs_standby_lease(active.as_ref())) => {}
+            }
+            // An older replica needs it to show itself.
+            make_room(lease()).await;
+        }
+    };
+    tokio::select! {
+        never = claim => never,
+        never = hold => never,
+    }
+}
+
+/// Whether a replica that waits for this holder holds the standby lease.
+pub(crate) fn needs_standby_lease(active: Option<&Holder>) -> bool {
+    active.is_some_and(|active| !active.sees_claims)
+}
+
+/// Once another replica is seen to act: holds the standby lease for as long as this is polled.
+async fn wait_visibly(lease: ReplicaLease, mut active: watch::Receiver<Option<Holder>>) {
     let mut lease = lease.waiting_for(active.clone());
     until(&mut active, Option::is_some).await;
     loop {
@@ -134,14 +204,21 @@ impl Sight {
 
     fn summary(&self, here: Option<&String>, now: Instant) -> StandbyReplica {
         let alive = self.alive_at.is_some_and(|at| now.duration_since(at) < TIMING.duration);
-        if let Some(why) = self.unable.clone().filter(|_| alive) {
-            return StandbyReplica::Unable { why };
-        }
-        match (self.other.as_ref().filter(|_| alive), here) {
-            (Some(Some(node)), Some(here)) if node != here => StandbyReplica::On { node: node.clone() },
-            (Some(_), here) => StandbyReplica::Beside { here: here.cloned() },
-            (None, here) => StandbyReplica::Missing { here: here.cloned() },
-        }
+        let waiter =
+            self.other.clone().filter(|_| alive).map(|node| Waiter { node, unable: self.unable.clone() });
+        best_of(waiter, here)
+    }
+}
+
+/// One that is able counts more, and then one on another node.
+fn best_of(waiters: impl IntoIterator<Item = Waiter>, here: Option<&String>) -> StandbyReplica {
+    let is_apart = |waiter: &Waiter| waiter.node.is_some() && here.is_some() && waiter.node.as_ref() != here;
+    let best = waiters.into_iter().max_by_key(|waiter| (waiter.unable.is_none(), is_apart(waiter)));
+    match best.map(|best| (is_apart(&best), best)) {
+        None => StandbyReplica::Missing { here: here.cloned() },
+        Some((_, Waiter { unable: Some(why), .. })) => StandbyReplica::Unable { why },
+        Some((true, Waiter { node: Some(node), .. })) => StandbyReplica::On { node },
+        Some(_) => StandbyReplica::Beside { here: here.cloned() },
     }
 }
 
@@ -150,14 +227,31 @@ pub(crate) async fn look_out(mut lease: ReplicaLease, told: watch::Sender<Standb
     let mut sight = Sight::default();
     let mut due = tokio::time::interval(TIMING.renewal);
     due.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut was_watched, mut settles_at) = (None, Instant::now());
     loop {
         due.tick().await;
-        if lease.look().await {
-            sight.take(lease.seen.as_ref(), &lease.holder, Instant::now());
-        } else {
-            sight.extend(Instant::now());
+        let watched = lease.replicas.as_ref().and_then(|replicas| {
+            let directory = replicas.directory.borrow();
+            directory.trusted().map(|_| directory.waiters(&lease.name))
+        });
+        if was_watched.replace(watched.is_some()) == Some(watched.is_none()) {
+            // The other source has yet to see a renewal.
+            (sight, settles_at) = (Sight::default(), Instant::now() + TIMING.duration);
         }
-        tell(&told, sight.summary(lease.node.as_ref(), Instant::now()));
+        let standby = match watched {
+            Some(waiters) => best_of(waiters, lease.node.as_ref()),
+            None => {
+                if lease.look().await {
+                    sight.take(lease.seen.as_ref(), &lease.holder, Instant::now());
+                } else {
+                    sight.extend(Instant::now());
+                }
+                sight.summary(lease.node.as_ref(), Instant::now())
+            }
+        };
+        if !matches!(standby, StandbyReplica::Missing { .. }) || Instant::now() >= settles_at {
+            tell(&told, standby);
+        }
     }
 }
 
@@ -176,7 +270,7 @@ mod tests {
     const NAME: &str = "second.l";
 
     fn active_on(node: &str) -> Option<Holder> {
-        Some(Holder { name: "active".into(), node: Some(node.into()) })
+        Some(Holder { name: "active".into(), node: Some(node.into()), sees_claims: false })
     }
 
     fn lease(client: &kube::Client, holder: &str) -> ReplicaLease {

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::api::finalizer;
+use crate::api::request::Caller;
 use crate::api::watches::watch_objects;
 use crate::daemon::context::{Context, Identity, Options};
 use crate::daemon::ports::{Joiner, Observer};
@@ -22,8 +23,10 @@ use crate::daemon::relist::Relist;
 use crate::daemon::tasks::AbortOnDrop;
 use crate::fencing::{leftovers, policy};
 use crate::member::departure::HANDOVER_TIMEOUT;
+use crate::replica::api_node;
+use crate::replica::replicas::Replicas;
 use crate::supervisor::readiness;
-use crate::supervisor::worker::Worker;
+use crate::supervisor::worker::{Shared, Worker};
 
 /// Workers are looked after this often: one that ended although its object is there is started again.
 const CHECK: Duration = Duration::from_secs(5);
@@ -35,6 +38,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Controller {
     context: Arc<Context>,
     workers: BTreeMap<Key, Entry>,
+    shared: Shared,
 }
 
 /// Namespace and name.
@@ -68,7 +72,16 @@ impl Controller {
             relist: Relist::default(),
             shutdown,
         });
-        Self { context, workers: BTreeMap::new() }
+        let shared = Shared { replicas: Replicas::of(&context), ..Shared::default() };
+        Self { context, workers: BTreeMap::new(), shared }
+    }
+
+    /// Handles Leases as release ed2d73d does, for simulations of a rolling update.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_process_lease(mut self) -> Self {
+        self.shared.replicas = None;
+        self
     }
 
     /// Serves until `shutdown` is set; then ends every member in order. Takes well under a second for that, for a payload
@@ -93,7 +106,7 @@ impl Controller {
                     Some(Ok(event)) => {
                         if readiness.is_none() && !matches!(event, Event::Init) {
                             let establish = readiness::establish(Arc::clone(&self.context));
-                            readiness = Some(AbortOnDrop(tokio::spawn(establish)));
+                            readiness = Some([AbortOnDrop(tokio::spawn(establish)), self.find_api_node()]);
                         }
                         self.event(event, &mut listed);
                     }
@@ -109,6 +122,15 @@ impl Controller {
             }
         }
         self.shut_down().await;
+    }
+
+    fn find_api_node(&self) -> AbortOnDrop {
+        let caller = Caller::new(Arc::clone(&self.context.observer));
+        AbortOnDrop(tokio::spawn(api_node::look_out(
+            self.context.client.clone(),
+            caller,
+            self.shared.api_node.clone(),
+        )))
     }
 
     fn event(&mut self, event: Event<MultiCluster>, listed: &mut BTreeSet<Key>) {
@@ -160,6 +182,10 @@ impl Controller {
     fn start(&mut self, identity: Identity, object: Arc<MultiCluster>) {
         let key = key(&identity);
         let before = self.workers.remove(&key);
+        // For a single member, a process Lease would only add requests.
+        if let Some(replicas) = self.shared.replicas.as_ref().filter(|_| !self.workers.is_empty()) {
+            replicas.start();
+        }
         let (sender, receiver) = watch::channel(object);
         let gone = CancellationToken::new();
         let worker = Worker {
@@ -167,6 +193,7 @@ impl Controller {
             identity: identity.clone(),
             object: receiver,
             gone: gone.clone(),
+            shared: self.shared.clone(),
         };
         let task = tokio::spawn(async move {
             if let Some(before) = before {
@@ -196,6 +223,9 @@ impl Controller {
 
     async fn shut_down(self) {
         info!(members = self.workers.len(), "ending");
+        if let Some(replicas) = &self.shared.replicas {
+            replicas.announce_end();
+        }
         self.context.shutdown.cancel();
         // Keep the entries until all workers ended: dropping one closes its channel, and the worker takes that for a deleted
         // object.
@@ -203,6 +233,9 @@ impl Controller {
         let all = futures::future::join_all(workers.values_mut().map(|entry| &mut entry.task));
         if tokio::time::timeout(HANDOVER_TIMEOUT + END_TIMEOUT, all).await.is_err() {
             warn!("not every member ended in time");
+        }
+        if let Some(replicas) = &self.shared.replicas {
+            replicas.stop().await;
         }
     }
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiCluster, conditions, lease_name};
+use flagship_k8s_api::{ConditionType, MultiCluster, conditions, lease_name, second_lease_name};
 use futures::future::OptionFuture;
 use kube::{Api, Resource, ResourceExt};
 use tokio::sync::watch;
@@ -25,7 +25,8 @@ use crate::member::farewell::RunsAgain;
 use crate::member::session::{RETRY, Session};
 use crate::member::{pivot, standby_trial, vanished};
 use crate::replica::lease::{Holder, ReplicaLease};
-use crate::replica::{api_node, standby_lease};
+use crate::replica::replicas::Replicas;
+use crate::replica::standby_lease;
 use crate::supervisor::readiness;
 
 /// How often a replica that waits looks for certificates that are not there or of no use.
@@ -48,6 +49,15 @@ pub(crate) struct Worker {
     pub object: watch::Receiver<Arc<MultiCluster>>,
     /// Set when the object is gone.
     pub gone: CancellationToken,
+    pub shared: Shared,
+}
+
+/// What is known once per daemon.
+#[derive(Clone, Default)]
+pub(crate) struct Shared {
+    pub replicas: Option<Arc<Replicas>>,
+    /// The node with the only API server, if there is one.
+    pub api_node: watch::Sender<Option<String>>,
 }
 
 impl Worker {
@@ -65,12 +75,19 @@ impl Worker {
     }
 
     async fn serve(self) {
-        let caller = Caller::new(Arc::clone(&self.context.observer));
+        let caller = match &self.shared.replicas {
+            Some(replicas) => {
+                self.context.shutdown.run_until_cancelled(replicas.settled()).await;
+                replicas.caller()
+            }
+            None => Caller::new(Arc::clone(&self.context.observer)),
+        };
         let about = self.object.borrow().object_ref(&());
         let events = Publisher::spawn(self.context.recorder.clone(), caller.clone(), about);
         let recall = Recall::default();
         loop {
-            let mut lease = self.lease(&caller);
+            let standby_name = second_lease_name(&self.identity.namespace, &self.identity.name);
+            let mut lease = self.lease(&caller).delegating(standby_name);
             let waiting = tokio::select! {
                 biased;
                 () = self.gone_for_good(&caller) => return standby_lease::forget(self.standby_lease(&caller)).await,
@@ -105,15 +122,13 @@ impl Worker {
             session.told_of_memory = recall.kept();
             session.recall = recall.clone();
             session.relieves = relieves;
+            session.api_node = self.shared.api_node.clone();
             let end = {
                 let look_out =
                     standby_lease::look_out(self.standby_lease(&caller), session.standby_replica.clone());
-                let api_node =
-                    api_node::look_out(self.context.client.clone(), caller.clone(), session.api_node.clone());
                 tokio::select! {
                     end = session.serve() => end,
                     never = look_out => match never {},
-                    never = api_node => match never {},
                     never = self.pass_on_gone(&gone, &recall) => match never {},
                 }
             };
@@ -199,10 +214,8 @@ impl Worker {
         (!is_relieved).then_some(lease)
     }
 
-    /// Whether another replica holds the standby lease, or may.
     async fn another_waits(&self, caller: &Caller) -> bool {
-        let mut standby = self.standby_lease(caller);
-        !standby.look().await || standby.is_held_by_another()
+        standby_lease::another_waits(self.standby_lease(caller)).await
     }
 
     /// Until the object is gone and this waiting replica is not needed to stop its payload.
@@ -273,7 +286,7 @@ impl Worker {
     async fn acquire(&self, lease: &mut ReplicaLease, caller: &Caller) -> Option<Waiting> {
         let (mut waiting, mut elsewhere) = (None, lease.elsewhere());
         let (unable, told) = watch::channel(None);
-        let visibly = standby_lease::wait_visibly(self.standby_lease(caller).saying(told), lease.elsewhere());
+        let visibly = standby_lease::announce(|| self.standby_lease(caller), lease.elsewhere(), told);
         let (context, namespace) = (Arc::clone(&self.context), self.identity.namespace.clone());
         let trial = standby_trial::try_to_stop(context, namespace, self.object.clone(), unable);
         let overhear = self.overhear(lease.elsewhere(), caller);
@@ -286,11 +299,11 @@ impl Worker {
         tokio::select! {
             () = lease.acquire() => {}
             () = answer => {}
-            () = visibly => {}
+            never = visibly => match never {},
             never = trial => match never {},
             never = overhear => match never {},
         }
-        if lease.elsewhere().borrow().is_some() {
+        if standby_lease::needs_standby_lease(lease.elsewhere().borrow().as_ref()) {
             // In a task of its own: the member does not wait for that.
             tokio::spawn(standby_lease::make_room(self.standby_lease(caller)).in_current_span());
         }
@@ -349,10 +362,11 @@ impl Worker {
 
     fn lease(&self, caller: &Caller) -> ReplicaLease {
         ReplicaLease::of(&self.context, &self.identity, caller, lease_name)
+            .among(self.shared.replicas.clone())
     }
 
     fn standby_lease(&self, caller: &Caller) -> ReplicaLease {
-        standby_lease::of(&self.context, &self.identity, caller)
+        standby_lease::of(&self.context, &self.identity, caller).among(self.shared.replicas.clone())
     }
 }
 

@@ -105,7 +105,7 @@ fn bench(holder: &str) -> Bench {
             _ if path.contains("/multiclusters/newyork") => (200, kept.answer(object(9990), &body)),
             _ if matches!(path, "/api" | "/apis") => no_kinds(path),
             // The place of the one that waits is never to be had.
-            _ if path.ends_with(&flagship_k8s_api::second_lease_name("default", "newyork")) => {
+            _ if path.ends_with(&second_lease_name("default", "newyork")) => {
                 looks.fetch_add(1, Ordering::Relaxed);
                 refusal(403, "Forbidden")
             }
@@ -132,7 +132,13 @@ fn bench(holder: &str) -> Bench {
     let context = context(client, Arc::new(joiner.clone()));
     let identity = Identity::of(&seen.borrow()).unwrap();
     let gone = CancellationToken::new();
-    let worker = Worker { context: Arc::new(context), identity, object: seen, gone: gone.clone() };
+    let worker = Worker {
+        context: Arc::new(context),
+        identity,
+        object: seen,
+        gone: gone.clone(),
+        shared: Shared::default(),
+    };
     Bench { joiner, edit, lease, places, gone, worker }
 }
 

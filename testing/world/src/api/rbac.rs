@@ -37,6 +37,13 @@ impl Rbac {
         Self { rules }
     }
 
+    #[cfg(test)]
+    pub(crate) fn withdraw(&mut self, resource: &str, verbs: &[&str]) {
+        for (_, rule) in self.rules.iter_mut().filter(|(_, rule)| rule["resources"] == json!([resource])) {
+            rule["verbs"].as_array_mut().unwrap().retain(|verb| !verbs.iter().any(|one| verb == one));
+        }
+    }
+
     pub(super) fn allows(&self, verb: &str, target: &Target) -> bool {
         let resource = match target.subresource.as_str() {
             "" => target.plural.clone(),

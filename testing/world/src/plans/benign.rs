@@ -1,6 +1,6 @@
 //! Benign plans: disturbances that plain Kubernetes survives, and that must not cost a serving pod.
 
-use super::{Draft, Kind, SETTLED};
+use super::{Draft, Kind, MANY, SETTLED};
 use crate::manifests;
 use crate::plan::{Edit, Fault, LIGHT_THROTTLING, Plan, Timed, Ways, Which, Whose};
 use crate::timings::{RECONNECT, TOLERATED_PARTITION, millis};
@@ -29,6 +29,9 @@ pub(super) const BENIGN: &[Kind] = &[
     ("replica-kill", |draft| series(draft, &[kill], 3)),
     ("drain", |draft| series(draft, &[drain], 3)),
     ("bad-workload", |draft| lasting(draft, Fault::Edited(Edit::BadWorkload))),
+    ("rollback", rollback),
+    ("stuck-rollback", |draft| stuck_rollout(draft, true)),
+    ("stuck-upgrade", |draft| stuck_rollout(draft, false)),
 ];
 
 impl Plan {
@@ -39,7 +42,7 @@ impl Plan {
         let mut calm_from = SETTLED;
         self.faults.iter().all(|Timed { at_ms, lasts_ms, fault, .. }| {
             let disturbs_for = match fault {
-                Fault::Edited(_) => return true,
+                Fault::Edited(_) | Fault::OlderRelease => return true,
                 Fault::NodeLost => return self.payload.pods > 1,
                 Fault::NodeDead(_) if self.payload.pods > 1 => REPLACED_MS,
                 Fault::Rollout => ROLLOUT_MS,
@@ -89,6 +92,33 @@ fn lasting(draft: &mut Draft, fault: Fault) {
     if matches!(draft.plan.faults[0].fault, Fault::Edited(_)) && draft.pick(&[false, true]) {
         draft.add(at + 10_000, ROLLOUT_MS, Whose::Leader, Fault::Rollout);
     }
+}
+
+/// A rolling update to the older release, and another one from there.
+fn rollback(draft: &mut Draft) {
+    fleet(draft);
+    draft.plan.neighbours = MANY;
+    let (at, whose) = (SETTLED + draft.ms(100, 3_000), draft.whose());
+    let back = at + ROLLOUT_MS + millis(RECONNECT) + draft.ms(100, 3_000);
+    draft.add(at - 50, ROLLOUT_MS, whose, Fault::OlderRelease);
+    draft.add(at, ROLLOUT_MS, whose, Fault::Rollout);
+    draft.add(back, ROLLOUT_MS, whose, Fault::Rollout);
+}
+
+/// Replicas of both releases run side by side, for longer than the older one waits for a Lease that is not renewed.
+fn stuck_rollout(draft: &mut Draft, newer_acts: bool) {
+    fleet(draft);
+    draft.plan.neighbours = MANY;
+    let mut at = SETTLED + draft.ms(100, 3_000);
+    draft.add(at - 50, 5_000, Whose::Leader, Fault::OlderRelease);
+    draft.add(at, 2_000, Whose::Leader, Fault::Ended(Which::Waiting));
+    if !newer_acts {
+        at += 10_000 + millis(RECONNECT);
+        let fault = draft.pick(&[Fault::Killed(Which::Acting), Fault::Ended(Which::Acting)]);
+        draft.add(at, 5_000, Whose::Leader, fault);
+    }
+    let (later, (fault, lasts)) = (draft.ms(65_000, 75_000), draft.pick(SHORT)(draft));
+    draft.add(at + later, lasts, Whose::Leader, fault);
 }
 
 /// A StatefulSet never replaces the pod of a dead node, so its rollout status stays incomplete.

@@ -1,6 +1,7 @@
 //! Scripted tests for races that a plan cannot aim at, because each step waits for what the daemons did last.
 
 mod invalid_spec;
+mod process_lease;
 mod takeover;
 mod vanished;
 mod watches;
@@ -36,10 +37,16 @@ impl Scenario {
     }
 
     fn new(seed: u64, clusters: usize, quorum: bool, spec: Value) -> Self {
+        Self::among(0, seed, clusters, quorum, spec)
+    }
+
+    /// With this many other members in each cluster.
+    fn among(neighbours: usize, seed: u64, clusters: usize, quorum: bool, spec: Value) -> Self {
         virt::enter(seed);
         let payload = Payload { pods: 1, grace_seconds: 30, ends_in_ms: 500, ..Payload::default() };
         let (name, spec) = ("scenario".to_owned(), Some(spec));
-        let plan = Plan { name, clusters, replicas: 2, quorum, payload, spec, faults: Vec::new() };
+        let plan =
+            Plan { name, clusters, replicas: 2, neighbours, quorum, payload, spec, faults: Vec::new() };
         let world = World::new(&plan, true);
         let mut scenario = Self { world, leader: clusters - 1, deployment: None, allows_overlap: !quorum };
         scenario.world.tell(format!("seed {seed}, {plan:?}"));

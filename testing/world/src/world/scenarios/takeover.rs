@@ -1,18 +1,25 @@
 //! The replica lease changes hands, or cannot be renewed, because the API server is unwell (E75 to E77).
 
-use flagship_k8s_api::second_lease_name;
+use flagship_k8s_api::{second_lease_name, short_hash};
 use serde_json::json;
 
 use super::Scenario;
-use crate::api::{Key, Objector};
+use crate::api::Objector;
 use crate::plan::{Fault, Ways, Which};
+use crate::plans::MANY;
 use crate::site::NAMESPACE;
 
-/// Quorum with the default lease and with a short one, and Availability.
+/// Quorum with the default lease and with a short one, Availability, and a daemon with a process Lease.
 fn fleets() -> impl Iterator<Item = Scenario> {
     let short = json!({"election": {"leaseDuration": "3s"}});
-    let fleets = [(3, true, short), (3, true, json!({})), (2, false, json!({}))];
-    fleets.into_iter().map(|(clusters, quorum, spec)| Scenario::new(1, clusters, quorum, spec))
+    let fleets = [(3, true, short.clone()), (3, true, json!({})), (2, false, json!({}))];
+    let alone = fleets.into_iter().map(|(clusters, quorum, spec)| Scenario::new(1, clusters, quorum, spec));
+    alone.chain([short].into_iter().map(|spec| Scenario::among(MANY, 1, 3, true, spec)))
+}
+
+/// Without a process Lease, and with one.
+fn quorums() -> impl Iterator<Item = Scenario> {
+    [0, MANY].into_iter().map(|neighbours| Scenario::among(neighbours, 1, 3, true, json!({})))
 }
 
 /// A webhook that blocks everything but deletes.
@@ -33,15 +40,18 @@ impl Scenario {
         self.until(4, "the other replica takes the Lease", |it| it.site().acting() != acting);
     }
 
-    fn has_standby_lease(&self) -> bool {
-        let key = Key { name: second_lease_name(NAMESPACE, self.site().name), ..self.site().lease() };
-        self.with_server(|server, _| {
-            let holder = server.store.get(&key).and_then(|lease| lease["spec"]["holderIdentity"].as_str());
-            holder.is_some_and(|holder| !holder.is_empty())
+    /// Whether a replica shows that it waits, by the standby lease or by its process Lease.
+    fn has_standby(&self) -> bool {
+        let name = second_lease_name(NAMESPACE, self.site().name);
+        self.leases().iter().any(|lease| {
+            let is_held = lease["spec"]["holderIdentity"].as_str().is_some_and(|holder| !holder.is_empty());
+            is_held
+                && (lease["metadata"]["name"] == name
+                    || lease["metadata"].to_string().contains(&short_hash(&name)))
         })
     }
 
-    fn leads_on(&mut self, seconds: u64) {
+    pub(super) fn leads_on(&mut self, seconds: u64) {
         self.stays_untouched(seconds);
         let status = &self.site().object()["status"];
         self.check(status["role"] == "Leader" && status["stopping"].is_null(), "the lead continues");
@@ -84,120 +94,131 @@ fn a_slow_api_server_moves_nothing() {
 
 #[test]
 fn a_replica_that_terminates_during_an_outage_leaves_the_payload_to_the_other() {
-    let mut fleet = Scenario::quorum();
-    fleet.inject(Fault::Mute, 18);
-    fleet.stays_untouched(10);
-    fleet.inject(Fault::Ended(Which::Acting), 30);
-    fleet.leads_on(40);
+    for mut fleet in quorums() {
+        fleet.inject(Fault::Mute, 18);
+        fleet.stays_untouched(10);
+        fleet.inject(Fault::Ended(Which::Acting), 30);
+        fleet.leads_on(40);
+    }
 }
 
 #[test]
 fn a_refused_replica_still_stops_the_payload_in_a_partition() {
-    let mut fleet = Scenario::quorum();
-    fleet.force_takeover(60);
-    fleet.stays_untouched(5);
-    fleet.inject(Fault::Cut(Ways::Both), 60);
-    fleet.until(16, "the payload stops", |it| !it.running().contains(&it.leader));
+    for mut fleet in quorums() {
+        fleet.force_takeover(60);
+        fleet.stays_untouched(5);
+        fleet.inject(Fault::Cut(Ways::Both), 60);
+        fleet.until(16, "the payload stops", |it| !it.running().contains(&it.leader));
+    }
 }
 
 #[test]
 fn a_leader_that_cannot_renew_its_replica_lease_stops_only_in_a_partition() {
     for plurals in [&[][..], &["leases"]] {
-        let mut fleet = Scenario::quorum();
-        fleet.inject(no_updates(plurals), 20);
-        fleet.leads_on(35);
-        fleet.inject(no_updates(plurals), 60);
-        fleet.inject(Fault::Cut(Ways::Both), 60);
-        fleet.fails_over();
+        for mut fleet in quorums() {
+            fleet.inject(no_updates(plurals), 20);
+            fleet.leads_on(35);
+            fleet.inject(no_updates(plurals), 60);
+            fleet.inject(Fault::Cut(Ways::Both), 60);
+            fleet.fails_over();
+        }
     }
 }
 
 #[test]
 fn a_replaced_replica_that_lost_the_fleet_lease_deletes_nothing() {
-    let mut fleet = Scenario::quorum();
-    fleet.inject(Fault::Stopped(Which::Acting), 20);
-    fleet.stays_untouched(19);
-    // When it wakes, only a read can tell it that it was replaced.
-    fleet.inject(no_updates(&[]), 15);
-    fleet.leads_on(30);
+    for mut fleet in quorums() {
+        fleet.inject(Fault::Stopped(Which::Acting), 20);
+        fleet.stays_untouched(19);
+        // When it wakes, only a read can tell it that it was replaced.
+        fleet.inject(no_updates(&[]), 15);
+        fleet.leads_on(30);
+    }
 }
 
 #[test]
 fn a_replica_that_cannot_release_its_lease_stops_the_payload_unless_the_fleet_holds_back() {
-    let mut fleet = Scenario::quorum();
-    fleet.inject(no_updates(&["leases"]), 60);
-    fleet.stays_untouched(5);
-    fleet.inject(Fault::Ended(Which::Acting), 40);
-    fleet.leads_on(70);
+    for mut fleet in quorums() {
+        fleet.inject(no_updates(&["leases"]), 60);
+        fleet.stays_untouched(5);
+        fleet.inject(Fault::Ended(Which::Acting), 40);
+        fleet.leads_on(70);
 
-    // This time the fleet has not heard of the trouble.
-    fleet.inject(no_updates(&["leases"]), 90);
-    fleet.inject(Fault::Ended(Which::Acting), 40);
-    fleet.stays_untouched(12);
-    fleet.fails_over();
+        // This time the fleet has not heard of the trouble.
+        fleet.inject(no_updates(&["leases"]), 90);
+        fleet.inject(Fault::Ended(Which::Acting), 40);
+        fleet.stays_untouched(12);
+        fleet.fails_over();
+    }
 }
 
 #[test]
 fn a_replica_that_terminates_in_a_partition_without_its_lease_stops_the_payload() {
     for seconds in [0, 1, 3, 5, 7] {
-        let mut fleet = Scenario::quorum();
-        fleet.inject(no_updates(&[]), 90);
-        fleet.inject(Fault::Cut(Ways::Both), 90);
-        fleet.run(seconds);
-        fleet.inject(Fault::Ended(Which::Acting), 60);
-        fleet.fails_over();
+        for mut fleet in quorums() {
+            fleet.inject(no_updates(&[]), 90);
+            fleet.inject(Fault::Cut(Ways::Both), 90);
+            fleet.run(seconds);
+            fleet.inject(Fault::Ended(Which::Acting), 60);
+            fleet.fails_over();
+        }
     }
 }
 
 #[test]
 fn a_slow_join_in_a_partition_does_not_delay_the_stop() {
     for seconds in [4, 5, 6, 7, 8] {
-        let mut fleet = Scenario::quorum();
-        fleet.inject(Fault::Cut(Ways::Both), 90);
-        fleet.run(7);
-        fleet.inject(Fault::Killed(Which::Acting), 60);
-        fleet.inject(no_updates(&["multiclusters"]), seconds);
-        fleet.fails_over();
+        for mut fleet in quorums() {
+            fleet.inject(Fault::Cut(Ways::Both), 90);
+            fleet.run(7);
+            fleet.inject(Fault::Killed(Which::Acting), 60);
+            fleet.inject(no_updates(&["multiclusters"]), seconds);
+            fleet.fails_over();
+        }
     }
 }
 
 #[test]
 fn evicting_both_replicas_in_quick_succession_moves_nothing() {
-    let mut fleet = Scenario::quorum();
-    for seconds in [4, 5, 7] {
-        fleet.inject(Fault::Ended(Which::Waiting), seconds);
-        fleet.until(2, "the standby lease is released", |it| !it.has_standby_lease());
-        fleet.until(15, "a new replica waits", Scenario::has_standby_lease);
-        fleet.inject(Fault::Ended(Which::Acting), 2);
-        fleet.leads_on(20);
+    for mut fleet in quorums() {
+        for seconds in [4, 5, 7] {
+            fleet.inject(Fault::Ended(Which::Waiting), seconds);
+            fleet.until(2, "the standby lease is released", |it| !it.has_standby());
+            fleet.until(15, "a new replica waits", Scenario::has_standby);
+            fleet.inject(Fault::Ended(Which::Acting), 2);
+            fleet.leads_on(20);
+        }
     }
 }
 
 #[test]
 fn a_short_stall_does_not_postpone_the_stop_of_a_replica_that_terminates() {
-    let mut fleet = Scenario::quorum();
-    fleet.inject(no_updates(&[]), 90);
-    fleet.inject(Fault::Cut(Ways::Both), 90);
-    fleet.inject(Fault::Ended(Which::Acting), 60);
-    fleet.run(10);
-    fleet.inject(Fault::Mute, 3);
-    fleet.fails_over();
+    for mut fleet in quorums() {
+        fleet.inject(no_updates(&[]), 90);
+        fleet.inject(Fault::Cut(Ways::Both), 90);
+        fleet.inject(Fault::Ended(Which::Acting), 60);
+        fleet.run(10);
+        fleet.inject(Fault::Mute, 3);
+        fleet.fails_over();
+    }
 }
 
 #[test]
 fn a_released_lease_that_nobody_can_take_does_not_leave_the_payload_running() {
-    let mut fleet = Scenario::quorum();
-    fleet.inject(Fault::Cut(Ways::Both), 90);
-    fleet.inject(Fault::Ended(Which::Acting), 60);
-    fleet.until(3, "the Lease is released", |it| it.site().acting().is_none());
-    fleet.inject(no_updates(&[]), 90);
-    fleet.fails_over();
+    for mut fleet in quorums() {
+        fleet.inject(Fault::Cut(Ways::Both), 90);
+        fleet.inject(Fault::Ended(Which::Acting), 60);
+        fleet.until(3, "the Lease is released", |it| it.site().acting().is_none());
+        fleet.inject(no_updates(&[]), 90);
+        fleet.fails_over();
+    }
 }
 
 #[test]
 fn an_outage_that_begins_with_a_shutdown_moves_nothing() {
-    let mut fleet = Scenario::quorum();
-    fleet.inject(Fault::Mute, 18);
-    fleet.inject(Fault::Ended(Which::Acting), 30);
-    fleet.leads_on(45);
+    for mut fleet in quorums() {
+        fleet.inject(Fault::Mute, 18);
+        fleet.inject(Fault::Ended(Which::Acting), 30);
+        fleet.leads_on(45);
+    }
 }
