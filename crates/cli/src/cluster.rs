@@ -7,14 +7,13 @@ use flagship_k8s_api::{MultiCluster, MultiClusterStatus};
 use flagship_k8s_client::{LOGIN_TIMEOUT, log_in};
 use flagship_types::with_causes;
 use futures::StreamExt as _;
-use futures::future::join_all;
 use kube::api::ListParams;
 use kube::config::{Kubeconfig, KubeconfigError};
 use kube::{Api, Client, Config};
 
 use crate::args::ClusterArgs;
 use crate::hints::{as_text, for_cluster, quoted};
-use crate::leases::{MAX_LEASES, Sightings, Told, look};
+use crate::leases::{Sightings, Told, look};
 use crate::liveness::lags;
 
 /// No single call takes longer: at 3 a.m. an answer about the other clusters matters more.
@@ -131,8 +130,7 @@ impl Cluster {
                 objects = self.objects().await?;
             }
         }
-        let told = join_all(objects.iter().take(MAX_LEASES).map(|object| look(self, object))).await;
-        let told = told.into_iter().chain(std::iter::repeat_with(Told::nothing));
+        let told = look(self, &objects).await;
         Ok(objects.into_iter().zip(told).map(|(object, lease)| Member { object, lease }).collect())
     }
 }

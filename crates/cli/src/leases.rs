@@ -1,15 +1,17 @@
 //! The Leases that daemons renew, and whether they still do: by looking at them again, not by comparing clocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use flagship_k8s_api::{MultiCluster, lease_name};
+use flagship_k8s_api::{MultiCluster, lease_name, process_lease_of};
+use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::api::ObjectList;
+use kube::api::{ListParams, ObjectList};
 use kube::client::Body;
+use kube::{Resource, ResourceExt};
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
@@ -17,8 +19,12 @@ use crate::liveness::{Reading, Renewal, Sign, judge};
 
 /// Where `deploy/install.yaml` runs the daemon and keeps its Leases.
 pub(crate) const HOME: &str = "kube-vip-multi-cluster-system";
-/// Leases asked for per cluster, one request each: more members than that are judged by what others say of them.
-pub(crate) const MAX_LEASES: usize = 32;
+/// Leases in one page of a list.
+const PAGE: u32 = 500;
+/// Namespaces that are listed at once.
+const CONCURRENCY: usize = 16;
+/// Versions that are remembered, which bounds the memory of `status -w`.
+const MAX_SIGHTINGS: usize = 100_000;
 /// A daemon renews its Lease every 0.5 s, and others may take it when it was not renewed for 2 s.
 const EXPIRED_AFTER: Duration = Duration::from_secs(2);
 /// Between two looks at a Lease that seems old.
@@ -51,10 +57,10 @@ impl Sightings {
             }
             None => {}
         }
-        // One cluster's members, at most as many as are asked about; stale ones of other namespaces beside them.
-        if seen.len() < MAX_LEASES * MAX_LEASES {
-            seen.insert(lease, (version.into(), Instant::now()));
+        if seen.len() >= MAX_SIGHTINGS {
+            seen.clear();
         }
+        seen.insert(lease, (version.into(), Instant::now()));
         known(fresh)
     }
 }
@@ -76,49 +82,116 @@ impl Told {
     }
 }
 
-/// Looks at a member's Lease until it is clear whether it is renewed: at once, or after 2.4 s.
-pub(crate) async fn look(cluster: &Cluster, object: &MultiCluster) -> Told {
-    let holder = object.status.as_ref().and_then(|status| status.holder.as_deref());
-    let mut told = Told::nothing();
+/// Looks at the members' Leases until it is clear whether they are renewed: at once, or after 2.4 s.
+pub(crate) async fn look(cluster: &Cluster, objects: &[MultiCluster]) -> Vec<Told> {
+    let mut told: Vec<_> = objects.iter().map(|_| Told::nothing()).collect();
+    let mut open: Vec<_> = objects.iter().zip(&mut told).collect();
     for look in 0..MAX_LOOKS {
+        if open.is_empty() {
+            break;
+        }
         if look > 0 {
             tokio::time::sleep(LOOK_AGAIN).await;
         }
-        let (readings, everywhere) = read(cluster, object).await;
-        let newest =
-            readings.iter().max_by_key(|reading| (Some(reading.holder.as_str()) == holder, reading.renewed));
-        told.namespace = newest.map(|reading| reading.namespace.clone());
-        if let Some(renewal) = judge(&readings, holder, everywhere) {
-            told.renewal = renewal;
-            break;
-        }
+        let (leases, everywhere) = read(cluster, open.iter().map(|(object, _)| *object).collect()).await;
+        open.retain_mut(|(object, told)| {
+            let holder = object.status.as_ref().and_then(|status| status.holder.as_deref());
+            let readings = readings(&leases, &name_for(object));
+            let newest = readings
+                .iter()
+                .max_by_key(|reading| (Some(reading.holder.as_str()) == holder, reading.renewed));
+            told.namespace = newest.map(|reading| reading.namespace.clone());
+            judge(&readings, holder, everywhere).map(|renewal| told.renewal = renewal).is_none()
+        });
     }
     told
 }
 
-/// The Leases of a member, and whether that is all of them: `run --lease-namespace` may have put it anywhere, and not
-/// everybody may look everywhere.
-async fn read(cluster: &Cluster, object: &MultiCluster) -> (Vec<Reading>, bool) {
-    let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
-    let name = lease_name(namespace, object.metadata.name.as_deref().unwrap_or_default());
-    if let Some(readings) = list(cluster, "", &name).await {
-        return (readings, true);
+fn name_for(object: &MultiCluster) -> String {
+    lease_name(&object.namespace().unwrap_or_default(), &object.name_any())
+}
+
+/// A Lease, and the process Lease in its namespace that is renewed in its place.
+struct Listed {
+    name: String,
+    reading: Reading,
+    delegate: Option<String>,
+}
+
+/// Leases by name.
+type Leases = BTreeMap<String, Vec<Listed>>;
+
+/// The Leases of this name, each with the renewals of its process Lease if it names one.
+fn readings(leases: &Leases, name: &str) -> Vec<Reading> {
+    let named = |name: &str| leases.get(name).into_iter().flatten();
+    let resolve = |Listed { reading, delegate, .. }: &Listed| {
+        let Some(delegate) = delegate else { return reading.clone() };
+        let process = named(delegate)
+            .map(|process| &process.reading)
+            .find(|process| process.namespace == reading.namespace);
+        match process {
+            Some(process) if process.holder == reading.holder => process.clone(),
+            // Revoked or deleted. The member's own Lease may be days old.
+            _ => Reading {
+                sign: Sign::Expired,
+                renewed: process.and_then(|process| process.renewed),
+                ..reading.clone()
+            },
+        }
+    };
+    named(name).map(resolve).collect()
+}
+
+/// The Leases of these members, and whether that is all of them: `run --lease-namespace` may have put them anywhere, and
+/// not everybody may look everywhere.
+async fn read(cluster: &Cluster, objects: Vec<&MultiCluster>) -> (Leases, bool) {
+    let mut leases = Leases::new();
+    let add = |leases: &mut Leases, listed: Vec<Listed>| {
+        for one in listed {
+            leases.entry(one.name.clone()).or_default().push(one);
+        }
+    };
+    if let Some(listed) = list(cluster, None).await {
+        add(&mut leases, listed);
+        return (leases, true);
     }
-    let mut readings = Vec::new();
-    let own = (namespace != HOME).then_some(namespace);
-    for namespace in own.into_iter().chain([HOME]) {
-        let there = list(cluster, &format!("namespaces/{namespace}/"), &name).await;
-        readings.extend(there.unwrap_or_default());
+    add(&mut leases, list(cluster, Some(HOME.into())).await.unwrap_or_default());
+    let is_renewed = |object: &MultiCluster| {
+        readings(&leases, &name_for(object)).iter().any(|reading| reading.sign == Sign::Renewed)
+    };
+    let mut namespaces: BTreeSet<_> =
+        objects.into_iter().filter(|object| !is_renewed(object)).filter_map(ResourceExt::namespace).collect();
+    namespaces.remove(HOME);
+    let lists = stream::iter(namespaces)
+        .map(|namespace| list(cluster, Some(namespace)))
+        .buffer_unordered(CONCURRENCY);
+    for listed in lists.collect::<Vec<_>>().await {
+        add(&mut leases, listed.unwrap_or_default());
     }
-    (readings, false)
+    (leases, false)
 }
 
 /// `None`: they may not be read there.
-async fn list(cluster: &Cluster, place: &str, name: &str) -> Option<Vec<Reading>> {
-    let path = format!(
-        "/apis/coordination.k8s.io/v1/{place}leases?fieldSelector=metadata.name%3D{name}&limit={MAX_LEASES}"
-    );
-    let request = http::Request::get(path).body(Body::empty()).ok()?;
+async fn list(cluster: &Cluster, namespace: Option<String>) -> Option<Vec<Listed>> {
+    let path = Lease::url_path(&(), namespace.as_deref());
+    let mut params = ListParams::default().fields("metadata.namespace!=kube-node-lease").limit(PAGE);
+    let mut all = Vec::new();
+    loop {
+        let (listed, next) = page(cluster, &path, &params).await?;
+        all.extend(listed);
+        if next.is_none() {
+            return Some(all);
+        }
+        if next == params.continue_token || all.len() > MAX_SIGHTINGS {
+            return None;
+        }
+        params.continue_token = next;
+    }
+}
+
+/// One page, and the token of the next.
+async fn page(cluster: &Cluster, path: &str, params: &ListParams) -> Option<(Vec<Listed>, Option<String>)> {
+    let request = kube::core::Request::new(path).list(params).ok()?.map(Body::from);
     let asked = Instant::now();
     let read = async {
         let response = cluster.client.send(request).await?;
@@ -131,17 +204,19 @@ async fn list(cluster: &Cluster, place: &str, name: &str) -> Option<Vec<Reading>
     let (answered, date, body) = cluster.call(read).await.ok()?;
     let leases: ObjectList<Lease> = answered.then(|| serde_json::from_slice(&body).ok()).flatten()?;
     let now = date.unwrap_or_else(Timestamp::now);
-    let readings = leases.items.into_iter().filter_map(|lease| {
+    let listed = leases.items.into_iter().filter_map(|lease| {
+        let (name, delegate) = (lease.name_any(), process_lease_of(&lease).map(str::to_owned));
         let spec = lease.spec?;
         let renewed = spec.renew_time.map(|time| time.0);
         let fresh =
             renewed.is_some_and(|renewed| FRESH_SECONDS.contains(&now.duration_since(renewed).as_secs_f64()));
         let namespace = lease.metadata.namespace.unwrap_or_default();
         let version = lease.metadata.resource_version?;
-        let sign = cluster.sightings.sign((namespace.clone(), name.into()), &version, asked, fresh);
-        Some(Reading { namespace, holder: spec.holder_identity.unwrap_or_default(), renewed, sign })
+        let sign = cluster.sightings.sign((namespace.clone(), name.clone()), &version, asked, fresh);
+        let reading = Reading { namespace, holder: spec.holder_identity.unwrap_or_default(), renewed, sign };
+        Some(Listed { name, reading, delegate })
     });
-    Some(readings.collect())
+    Some((listed.collect(), leases.metadata.continue_.filter(|token| !token.is_empty())))
 }
 
 #[cfg(test)]
@@ -149,7 +224,6 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use axum::Json;
-    use axum::extract::RawQuery;
     use axum::http::StatusCode;
     use axum::routing::get;
     use serde_json::{Value, json};
@@ -173,12 +247,7 @@ mod tests {
             .fallback(async || StatusCode::FORBIDDEN);
         for place in places {
             let (reads, lease) = (Arc::clone(&reads), lease.clone());
-            let list = move |RawQuery(query): RawQuery| {
-                let query = query.unwrap_or_default();
-                assert!(
-                    query.starts_with("fieldSelector=metadata.name%3Dflagship.default.newyork&"),
-                    "{query}"
-                );
+            let list = move || {
                 let mut lease = lease.clone();
                 let version = reads.fetch_add(1, Ordering::Relaxed).checked_div(every).unwrap_or_default();
                 lease["metadata"]["resourceVersion"] = json!(version.to_string());
@@ -187,13 +256,17 @@ mod tests {
             };
             router = router.route(&format!("/apis/coordination.k8s.io/v1/{place}leases"), get(list));
         }
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        tokio::spawn(async move { axum::serve(listener, router).await });
-        let mut members = cluster_at(&format!("http://{address}")).members().await.unwrap();
+        let mut members = serve(router).await.members().await.unwrap();
         assert_eq!(members.len(), 1);
         let told = members.remove(0).lease;
         (told.renewal, told.namespace)
+    }
+
+    async fn serve(router: axum::Router) -> Cluster {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        cluster_at(&format!("http://{address}"))
     }
 
     fn lease(namespace: &str, holder: &str, renewed: &str) -> Value {
@@ -253,6 +326,39 @@ mod tests {
         assert_eq!(all.2.0, Renewal::TakenOver);
         let Renewal::Stopped(Some(_)) = all.3.0 else { panic!("{:?}", all.3.0) };
         assert_eq!(all.4.0, Renewal::Unknown, "the daemon may keep its Lease elsewhere");
+    }
+
+    #[tokio::test]
+    async fn hundreds_of_members_are_judged_by_their_process_leases_in_one_request() {
+        let member = |number: usize| {
+            let (name, process) =
+                (format!("flagship.app{number}.east"), ["replica.1", "replica.2", "replica.3"][number % 3]);
+            let lease = json!({"metadata": {"name": name, "namespace": HOME, "resourceVersion": "1",
+                    "annotations": {"kube-vip.io/renewed-with": format!("{process} x")}},
+                "spec": {"holderIdentity": "x", "leaseDurationSeconds": 60, "renewTime": "2026-02-01T00:00:00.000000Z"}});
+            let object = json!({"apiVersion": "kube-vip.io/v1alpha1", "kind": "MultiCluster", "status": {"holder": "x"},
+                "metadata": {"name": "east", "namespace": format!("app{number}")}, "spec": {"port": 9990}});
+            (lease, serde_json::from_value::<MultiCluster>(object).unwrap())
+        };
+        let (mut leases, objects): (Vec<_>, Vec<_>) = (0..300).map(member).unzip();
+        // The first is renewed, the second was revoked, and the third is gone.
+        for (name, holder) in [("replica.1", "x"), ("replica.2", "")] {
+            let mut process = lease(HOME, holder, "02:59:59");
+            process["metadata"]["name"] = name.into();
+            process["metadata"]["resourceVersion"] = "2".into();
+            leases.push(process);
+        }
+        let requests = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&requests);
+        let list = async move || {
+            counter.fetch_add(1, Ordering::Relaxed);
+            ([("date", "Sun, 01 Mar 2026 03:00:00 GMT")], Json(json!({"metadata": {}, "items": leases})))
+        };
+        let router = axum::Router::new().route("/apis/coordination.k8s.io/v1/leases", get(list));
+        let told = look(&serve(router).await, &objects).await;
+        let expected = [Renewal::Recent, old("02:59:59"), Renewal::Old(None)].repeat(100);
+        assert_eq!(told.iter().map(|told| told.renewal).collect::<Vec<_>>(), expected);
+        assert_eq!(requests.load(Ordering::Relaxed), 1);
     }
 
     #[tokio::test(start_paused = true)]
