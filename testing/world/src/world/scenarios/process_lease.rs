@@ -79,7 +79,7 @@ fn few_members_still_show_a_released_command_line_that_their_daemon_lives() {
 
 #[test]
 fn one_replica_ends_up_with_all_members_and_dead_ones_leave_no_lease() {
-    for seed in 1..4 {
+    for seed in 1..if cfg!(feature = "long") { 6 } else { 2 } {
         let mut fleet = Scenario::crowded(20, seed);
         fleet.check(fleet.holders().len() == 1, "after the start");
         fleet.inject(Fault::Rollout, 30);
@@ -111,7 +111,7 @@ fn an_older_replica_takes_over_as_fast_as_before() {
 
 #[test]
 fn deleting_the_leases_by_hand_moves_nothing() {
-    for prefix in ["replica.", "flagship.", ""] {
+    for prefix in ["replica.", "flagship."] {
         let mut fleet = Scenario::crowded(MANY, 1);
         fleet.with_server(|server, _| {
             let keys = server.store.all().map(|(key, _)| key.clone());

@@ -9,17 +9,22 @@ use crate::plan::{Fault, Ways, Which};
 use crate::plans::MANY;
 use crate::site::NAMESPACE;
 
-/// Quorum with the default lease and with a short one, Availability, and a daemon with a process Lease.
+/// Without a process Lease, and in the long suite also with one.
+const NEIGHBOURS: &[usize] = if cfg!(feature = "long") { &[0, MANY] } else { &[0] };
+
+/// Quorum with the default lease and with a short one, and Availability.
 fn fleets() -> impl Iterator<Item = Scenario> {
     let short = json!({"election": {"leaseDuration": "3s"}});
-    let fleets = [(3, true, short.clone()), (3, true, json!({})), (2, false, json!({}))];
-    let alone = fleets.into_iter().map(|(clusters, quorum, spec)| Scenario::new(1, clusters, quorum, spec));
-    alone.chain([short].into_iter().map(|spec| Scenario::among(MANY, 1, 3, true, spec)))
+    let fleets = [(3, true, short), (3, true, json!({})), (2, false, json!({}))];
+    fleets.into_iter().flat_map(|(clusters, quorum, spec)| {
+        NEIGHBOURS
+            .iter()
+            .map(move |neighbours| Scenario::among(*neighbours, 1, clusters, quorum, spec.clone()))
+    })
 }
 
-/// Without a process Lease, and with one.
 fn quorums() -> impl Iterator<Item = Scenario> {
-    [0, MANY].into_iter().map(|neighbours| Scenario::among(neighbours, 1, 3, true, json!({})))
+    NEIGHBOURS.iter().map(|neighbours| Scenario::among(*neighbours, 1, 3, true, json!({})))
 }
 
 /// A webhook that blocks everything but deletes.
