@@ -50,6 +50,17 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch]
+  # Mode Quorum with many fleets: a stop is tried again when something changes that could refuse it.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources:
+      - mutatingwebhookconfigurations
+      - validatingadmissionpolicies
+      - validatingadmissionpolicybindings
+      - validatingwebhookconfigurations
+    verbs: [list, watch]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterrolebindings, clusterroles, rolebindings, roles]
+    verbs: [list, watch]
   # Whether the only API server runs on one node with the daemon, and whether the classes are there that a payload names.
   - apiGroups: [""]
     resources: [nodes]

@@ -20,6 +20,7 @@
 //! The rules of the election are in docs/dev/election.md; comments name them by their numbers (E1, E2 …).
 
 mod api {
+    pub(crate) mod admission;
     pub(crate) mod annotations;
     pub(crate) mod commands;
     pub(crate) mod events;
@@ -53,7 +54,9 @@ mod daemon {
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;
+    pub(crate) mod stop_schedule;
     pub(crate) mod tasks;
+    pub(crate) mod webhooks;
 }
 mod fencing {
     pub(crate) mod fence;

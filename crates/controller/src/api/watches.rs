@@ -50,9 +50,13 @@ where
         .boxed()
 }
 
-/// Whether the permission to list or to watch is missing.
-pub(crate) fn is_forbidden(error: &Error) -> bool {
-    matches!(error, Error::InitialListFailed(kube::Error::Api(status)) | Error::WatchStartFailed(kube::Error::Api(status)) if status.code == 403)
+/// The HTTP status with which the list or the watch was refused.
+pub(crate) fn refusal_code(error: &Error) -> Option<u16> {
+    match error {
+        Error::InitialListFailed(kube::Error::Api(status))
+        | Error::WatchStartFailed(kube::Error::Api(status)) => Some(status.code),
+        _ => None,
+    }
 }
 
 struct Watch<K> {

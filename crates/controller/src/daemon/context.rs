@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
+use crate::daemon::stop_schedule::StopSchedule;
 
 /// What a daemon that ends asks the others to wait for it, the default of the Away announcement.
 pub(crate) const AWAY_GRACE: Duration = Duration::from_secs(30);
@@ -44,6 +45,7 @@ pub(crate) struct Context {
     pub observer: Arc<dyn Observer>,
     pub recorder: Recorder,
     pub relist: Relist,
+    pub stop_schedule: StopSchedule,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,
     /// The daemon ends.

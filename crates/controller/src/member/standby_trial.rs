@@ -14,7 +14,7 @@ use crate::daemon::tasks::tell;
 use crate::member::fallback;
 use crate::member::self_stop::Promised;
 use crate::payload::connection::Connections;
-use crate::payload::stops::{AGAIN, SOON, would_stop};
+use crate::payload::stops::{SOON, Trials};
 
 /// Tells why this replica could not, for as long as this is polled, after two refusals in a row.
 pub(crate) async fn try_to_stop(
@@ -24,6 +24,8 @@ pub(crate) async fn try_to_stop(
     unable: watch::Sender<Option<String>>,
 ) -> Infallible {
     let connections = Connections::default();
+    let name = object.borrow().metadata.name.clone().unwrap_or_default();
+    let mut trials = Trials::new(Arc::clone(&context), Owner { namespace: namespace.clone(), name });
     let mut refused_before = false;
     loop {
         let tried = {
@@ -35,27 +37,27 @@ pub(crate) async fn try_to_stop(
             match (promised, fallback::effective(&object)) {
                 (Some(promised), Some(settings)) if !inventory.is_empty() => {
                     let cluster = connections.to(&settings.destination, &context, &namespace);
-                    let name = object.metadata.name.clone().unwrap_or_default();
-                    let owner = Owner { namespace: namespace.clone(), name };
-                    would_stop(&cluster, &owner, &inventory, promised.stop_grace).await.map(|_| ())
+                    trials.would_stop(&cluster, &inventory, promised.stop_grace).await.map(drop)
                 }
-                _ => Ok(()),
+                _ => {
+                    trials.rest();
+                    Ok(())
+                }
             }
         };
-        let pause = match tried {
+        match tried {
             Ok(()) => {
                 tell(&unable, None);
                 refused_before = false;
-                AGAIN
+                trials.pause().await;
             }
             Err(error) => {
                 if refused_before && tell(&unable, Some(error.clone())) {
                     warn!(error, "this replica waits to take over, and could not stop the payload now");
                 }
                 refused_before = true;
-                SOON
+                tokio::time::sleep(SOON).await;
             }
-        };
-        tokio::time::sleep(pause).await;
+        }
     }
 }

@@ -1,18 +1,26 @@
 //! Tries all the time whether the payload that runs here could be stopped: in mode Quorum another cluster starts it when this
 //! one has lost its lease, and relies on that.
 
-use std::pin::pin;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
+use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions, short_hash};
 use flagship_node::NodeHandle;
-use flagship_payload::{Cluster, Inventory, Owner, Tracker};
+use flagship_payload::{Cluster, Inventory, Owner, Tracker, TriedDelete};
 use flagship_types::quorum::pods_time;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::Api;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::debug;
 
+use crate::api::request::{Caller, Verb};
+use crate::daemon::context::Context;
 use crate::daemon::planted::{self, PlantedBug};
+use crate::daemon::stop_schedule::{AGAIN, Enrolled, Passed};
 use crate::daemon::tasks::amend;
+use crate::daemon::webhooks::{Called, Webhook};
 use crate::payload::progress::{Progress, Stops};
 use crate::replica::lease::ReplicaLeaseWatch;
 
@@ -20,27 +28,110 @@ use crate::replica::lease::ReplicaLeaseWatch;
 /// the daemon, too.
 pub(crate) const CANNOT_STOP: &str = "CannotStop";
 
-/// How often that is tried: some small requests each time.
-pub(crate) const AGAIN: Duration = Duration::from_secs(10);
-/// The same after a refusal, and while the payload is new.
+/// How soon it is tried again after a refusal, and while the payload is new.
 pub(crate) const SOON: Duration = Duration::from_secs(2);
 
 /// A new connection takes as long now and then.
 const LEAST: Duration = Duration::from_secs(1);
 
-/// Tries it once. Returns why something could not be tried, if that is so.
-///
-/// # Errors
-/// A sentence: a delete was refused, or would take so long that pods could not end in time.
-pub(crate) async fn would_stop(
-    cluster: &Cluster,
-    owner: &Owner,
-    inventory: &Inventory,
+/// One member's trials. The result of the last one stands until the schedule asks for another (E135).
+pub(crate) struct Trials {
+    context: Arc<Context>,
+    owner: Owner,
+    enrolled: Option<Enrolled>,
+    last: Option<Last>,
+}
+
+struct Last {
+    passed: Passed,
+    inventory: Inventory,
     stop_grace: Duration,
-) -> Result<Option<String>, String> {
-    // The other half of the time is for the pods.
-    let patience = (pods_time(stop_grace) / 2).max(LEAST);
-    cluster.dry_run_stop(owner, inventory, patience).await.map_err(|error| error.to_string())
+    untried: Option<String>,
+}
+
+impl Trials {
+    pub(crate) fn new(context: Arc<Context>, owner: Owner) -> Self {
+        Self { context, owner, enrolled: None, last: None }
+    }
+
+    /// There is nothing to stop.
+    pub(crate) fn rest(&mut self) {
+        (self.enrolled, self.last) = (None, None);
+    }
+
+    /// Returns why something could not be tried, if that is so.
+    ///
+    /// # Errors
+    /// A sentence: a delete was refused, or would take so long that pods could not end in time.
+    pub(crate) async fn would_stop(
+        &mut self,
+        cluster: &Cluster,
+        inventory: &Inventory,
+        stop_grace: Duration,
+    ) -> Result<Option<String>, String> {
+        let schedule = self.context.stop_schedule.clone();
+        self.enrolled.get_or_insert_with(|| schedule.enrol());
+        if let Some(last) = &self.last
+            && (&last.inventory, last.stop_grace) == (inventory, stop_grace)
+            && !schedule.claim(&last.passed)
+        {
+            return Ok(last.untried.clone());
+        }
+        let (before, began) = (self.last.take(), Instant::now());
+        // The other half of the time is for the pods.
+        let patience = (pods_time(stop_grace) / 2).max(LEAST);
+        let (deletes, untried) =
+            cluster.dry_run_deletes(&self.owner, inventory, patience).await.map_err(|error| {
+                before.inspect(|before| schedule.failed(&before.passed));
+                error.to_string()
+            })?;
+        let namespaces: BTreeSet<_> = inventory
+            .iter()
+            .map(|(id, _)| &id.namespace)
+            .chain(deletes.iter().map(|one| &one.namespace))
+            .cloned()
+            .collect();
+        let mut called = self.webhooks_of(&deletes).await;
+        if untried.is_some() {
+            // A webhook with side effects has ended the dry run, perhaps before the others.
+            called.maybe.append(&mut called.surely);
+        }
+        let share = f64::midpoint(1.0, spread(&self.owner));
+        let passed = Passed { began, namespaces: Vec::from_iter(namespaces), called, share };
+        self.last = Some(Last { passed, inventory: inventory.clone(), stop_grace, untried: untried.clone() });
+        Ok(untried)
+    }
+
+    /// The time between two trials that pass.
+    pub(crate) async fn pause(&self) {
+        match &self.last {
+            Some(last) => self.context.stop_schedule.pause(&last.passed).await,
+            None => tokio::time::sleep(AGAIN).await,
+        }
+    }
+
+    async fn webhooks_of(&self, deletes: &[TriedDelete]) -> Called {
+        let webhooks = self.context.stop_schedule.webhooks().unwrap_or_default();
+        let mut labels = BTreeMap::new();
+        if webhooks.iter().any(Webhook::selects_namespaces) {
+            let api: Api<Namespace> = Api::all(self.context.client.clone());
+            let caller = Caller::new(Arc::clone(&self.context.observer));
+            let namespaces: BTreeSet<_> = deletes.iter().map(|delete| &delete.namespace).collect();
+            for name in namespaces.into_iter().filter(|name| !name.is_empty()) {
+                if let Ok(namespace) = caller.call(Verb::Get, api.get_metadata(name)).await {
+                    labels.insert(name.clone(), namespace.metadata.labels.unwrap_or_default());
+                }
+            }
+        }
+        Called::by(deletes, &webhooks, &labels)
+    }
+}
+
+/// From 0 to 1, always the same for a member: spreads periodic work over time.
+pub(crate) fn spread(owner: &Owner) -> f64 {
+    let hash = short_hash(&owner.label());
+    let number = hash.get(..4).and_then(|digits| u16::from_str_radix(digits, 16).ok());
+    f64::from(number.unwrap_or_default()) / f64::from(u16::MAX)
 }
 
 /// What an earlier process knew. One that has just started believes that until it has tried itself.
@@ -57,7 +148,7 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
 /// Runs for as long as it is polled.
 pub(crate) async fn try_to_stop(
     cluster: Cluster,
-    owner: Owner,
+    mut trials: Trials,
     node: NodeHandle,
     replica_lease: ReplicaLeaseWatch,
     tracker: Tracker,
@@ -70,11 +161,12 @@ pub(crate) async fn try_to_stop(
         if !matters || planted::has(PlantedBug::StopsUntried) {
             note(&progress, Stops::NotAsked);
             refused_before = false;
+            trials.rest();
             tokio::time::sleep(SOON).await;
             continue;
         }
-        let mut trial = pin!(async {
-            let tried = would_stop(&cluster, &owner, &inventory, snapshot.stop_grace).await?;
+        let mut trial = Box::pin(async {
+            let tried = trials.would_stop(&cluster, &inventory, snapshot.stop_grace).await?;
             // Dry runs pass on a full etcd. Only the renewals show that real writes do.
             match replica_lease.held_until() {
                 Some(_) => Ok(tried),
@@ -88,19 +180,15 @@ pub(crate) async fn try_to_stop(
                 if progress.borrow().stops == Stops::NotAsked {
                     note(&progress, Stops::Untried(None));
                 }
-                trial.await
+                (&mut trial).await
             }
         };
-        let pause = match tried {
-            Ok(None) => {
-                note(&progress, Stops::Accepted);
+        drop(trial);
+        match tried {
+            Ok(untried) => {
+                note(&progress, untried.map_or(Stops::Accepted, |untried| Stops::Untried(Some(untried))));
                 refused_before = false;
-                AGAIN
-            }
-            Ok(Some(untried)) => {
-                note(&progress, Stops::Untried(Some(untried)));
-                refused_before = false;
-                AGAIN
+                trials.pause().await;
             }
             Err(error) => {
                 debug!(error, "the payload could not be stopped now");
@@ -109,10 +197,9 @@ pub(crate) async fn try_to_stop(
                     note(&progress, Stops::Refused(error));
                 }
                 refused_before = true;
-                SOON
+                tokio::time::sleep(SOON).await;
             }
-        };
-        tokio::time::sleep(pause).await;
+        }
     }
 }
 

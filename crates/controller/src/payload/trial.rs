@@ -11,6 +11,7 @@ use crate::api::lists::clauses;
 use crate::payload::preflight::checks::Aborted;
 use crate::payload::progress::{Target, Validity};
 use crate::payload::step::{Next, Steps};
+use crate::payload::stops::spread;
 
 /// The reason of `SplitBrainProtected` while a workload named in the payload runs here unmanaged.
 pub(crate) const UNMANAGED_WORKLOAD: &str = "UnmanagedWorkload";
@@ -43,7 +44,8 @@ impl Steps {
         self.answered();
         self.valid(target);
         self.accepted();
-        Next::Rest(AGAIN)
+        // Not all members at once, as after a restart.
+        Next::Rest(AGAIN.mul_f64(1.0 - spread(&self.owner) / 3.0))
     }
 
     /// Reports the unmanaged copies of the payload's workloads, which no stop ends. After an error the last result stands.

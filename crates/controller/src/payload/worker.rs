@@ -20,7 +20,7 @@ use crate::payload::progress::{Activity, Progress, Target};
 use crate::payload::promote::Run;
 use crate::payload::serving::monitor;
 use crate::payload::step::{Next, Steps};
-use crate::payload::stops::try_to_stop;
+use crate::payload::stops::{Trials, try_to_stop};
 use crate::payload::upkeep::Upkeep;
 use crate::payload::warmth::keep_warm;
 use crate::payload::working_state;
@@ -59,7 +59,7 @@ impl PayloadWorker {
         let (cluster, node, tracker) = (steps.cluster.clone(), steps.node.clone(), steps.tracker.clone());
         let stops = try_to_stop(
             cluster,
-            steps.owner.clone(),
+            Trials::new(steps.context.clone(), steps.owner.clone()),
             node,
             steps.replica_lease.clone(),
             tracker,

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::api::request::Caller;
-use crate::api::watches::{is_forbidden, watch_objects};
+use crate::api::watches::{refusal_code, watch_objects};
 use crate::daemon::context::Context;
 use crate::daemon::tasks::{AbortOnDrop, amend, until};
 use crate::replica::directory::{Directory, MAX_LAG};
@@ -195,7 +195,7 @@ impl Replicas {
                         self.directory.send_modify(|known| known.take(event, flagship_node::boot_now()));
                     }
                     Err(error) => {
-                        if is_forbidden(&error) && !std::mem::replace(&mut has_warned, true) {
+                        if refusal_code(&error) == Some(403) && !std::mem::replace(&mut has_warned, true) {
                             warn!(%error, "no permission to list and watch Leases, so each member renews its own: \
                                            apply the current deploy/rbac.yaml");
                         }

@@ -14,12 +14,13 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::api::finalizer;
 use crate::api::request::Caller;
 use crate::api::watches::watch_objects;
+use crate::api::{admission, finalizer};
 use crate::daemon::context::{Context, Identity, Options};
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
+use crate::daemon::stop_schedule::StopSchedule;
 use crate::daemon::tasks::AbortOnDrop;
 use crate::fencing::{leftovers, policy};
 use crate::member::departure::HANDOVER_TIMEOUT;
@@ -70,6 +71,7 @@ impl Controller {
             recorder,
             unservable: Default::default(),
             relist: Relist::default(),
+            stop_schedule: StopSchedule::default(),
             shutdown,
         });
         let shared = Shared { replicas: Replicas::of(&context), ..Shared::default() };
@@ -95,6 +97,7 @@ impl Controller {
             None => Api::all(client),
         };
         let mut events = watch_objects(api, watcher::Config::default(), &self.context.relist);
+        let _admission = AbortOnDrop(tokio::spawn(admission::follow(Arc::clone(&self.context))));
         let mut listed = BTreeSet::new();
         let mut check = tokio::time::interval(CHECK);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

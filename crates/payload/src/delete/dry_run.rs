@@ -32,6 +32,26 @@ struct Target {
     resource: ApiResource,
     id: ObjectId,
     uid: String,
+    labels: BTreeMap<String, String>,
+}
+
+/// A delete that was tried, as webhook configurations select it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TriedDelete {
+    /// The object's kind.
+    pub resource: ApiResource,
+    /// Empty for a cluster-scoped object.
+    pub namespace: String,
+    /// The object's labels.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl TriedDelete {
+    /// From its fields.
+    pub fn new(resource: ApiResource, namespace: String, labels: BTreeMap<String, String>) -> Self {
+        Self { resource, namespace, labels }
+    }
 }
 
 impl Cluster {
@@ -71,6 +91,19 @@ impl Cluster {
         inventory: &Inventory,
         patience: Duration,
     ) -> Result<Option<String>, ApiError> {
+        Ok(self.dry_run_deletes(owner, inventory, patience).await?.1)
+    }
+
+    /// [`Self::dry_run_stop`], and what it has tried.
+    ///
+    /// # Errors
+    /// As [`Self::dry_run_stop`].
+    pub async fn dry_run_deletes(
+        &self,
+        owner: &Owner,
+        inventory: &Inventory,
+        patience: Duration,
+    ) -> Result<(Vec<TriedDelete>, Option<String>), ApiError> {
         let catalog = self.catalog().await?;
         let mut classes = BTreeSet::new();
         let mut targets = Vec::new();
@@ -80,7 +113,12 @@ impl Cluster {
                 && (entry.is_some() || classes.insert(admission_class(&id, &live)))
             {
                 let resource = resource_of(&catalog, &id, entry.map_or("v1", |entry| &entry.version));
-                targets.push(Target { resource, id, uid: live.uid.unwrap_or_default() });
+                targets.push(Target {
+                    resource,
+                    id,
+                    uid: live.uid.unwrap_or_default(),
+                    labels: live.labels.unwrap_or_default(),
+                });
             }
         }
         let tries =
@@ -95,7 +133,11 @@ impl Cluster {
         }
         match refused.into_values().next() {
             Some(error) => Err(error),
-            None => Ok(untried.into_iter().next()),
+            None => {
+                let tried =
+                    |target: Target| TriedDelete::new(target.resource, target.id.namespace, target.labels);
+                Ok((targets.into_iter().map(tried).collect(), untried.into_iter().next()))
+            }
         }
     }
 
@@ -124,7 +166,7 @@ impl Cluster {
 
     async fn try_delete(
         &self,
-        Target { resource, id, uid }: &Target,
+        Target { resource, id, uid, .. }: &Target,
         patience: Duration,
     ) -> Result<Option<String>, ApiError> {
         let api = self.api(resource, &id.namespace);
