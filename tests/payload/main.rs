@@ -84,6 +84,7 @@ fn payloads_on_a_real_control_plane() {
         case!(kills::nothing_is_orphaned_by_a_kill_at_any_moment);
         case!(serving::custom_resources_are_judged_by_their_dependents);
         case!(preflight::counts_default_requests_foreign_pods_and_retained_volumes);
+        case!(preflight::warns_if_the_standby_payloads_fit_one_by_one_but_not_together);
         assert!(ran > 0, "CASES={picked} matches nothing");
         drop(cluster);
         harness.remove("payload").await

@@ -1,8 +1,9 @@
 //! The preflight's start checks against real admission, nodes and quotas.
 
-use flagship_payload::{Check, Severity};
+use flagship_payload::{Capacity, Check, Owner, Severity};
 use flagship_types::Term;
-use kube::api::PostParams;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, DeleteParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::bench::{Bench, until};
@@ -55,4 +56,32 @@ pub(crate) async fn counts_default_requests_foreign_pods_and_retained_volumes(cl
     .await;
     create(&bench, "Pod", "foreign", pod.clone()).await;
     until("none fits", async || obstacles(&bench, &set(2)).await == [(Check::Nodes, Severity::Fatal)]).await;
+}
+
+pub(crate) async fn warns_if_the_standby_payloads_fit_one_by_one_but_not_together(client: &kube::Client) {
+    let bench = Bench::new(client, "pt-together").await;
+    // A node of its own, so that the pods of other cases do not count.
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "together", "labels": {"pool": "together"}},
+        "spec": {"taints": [{"key": "together", "effect": "NoSchedule"}]},
+        "status": {"allocatable": {"cpu": "3"}, "conditions": [{"type": "Ready", "status": "True"}]}});
+    let nodes: Api<Node> = Api::all(client.clone());
+    nodes.create(&PostParams::default(), &serde_json::from_value(node).unwrap()).await.unwrap();
+    let pod = json!({"nodeSelector": {"pool": "together"}, "tolerations": [{"operator": "Exists"}],
+        "containers": [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}]});
+    let workload = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {
+        "selector": {"matchLabels": {"app": "web"}}, "template": {"metadata": {"labels": {"app": "web"}}, "spec": pod}}});
+    let plan = bench.plan(&workload.to_string(), false).await.unwrap();
+    let checked = bench.cluster.check(&plan, Term(1), false).await.unwrap();
+    let capacity = Capacity::default();
+    let [shop, blog] =
+        ["shop", "blog"].map(|team| capacity.share(&Owner { namespace: team.into(), name: "west".into() }));
+    let found = async |share| {
+        let found = bench.cluster.preflight_start_among(&plan, &checked, Some(share)).await.unwrap();
+        found.iter().map(|obstacle| (obstacle.check, obstacle.severity)).collect::<Vec<_>>()
+    };
+    assert_eq!((found(&shop).await, found(&shop).await), (vec![], vec![]));
+    assert_eq!(found(&blog).await, [(Check::SharedCapacity, Severity::Warning)]);
+    shop.withdraw();
+    assert_eq!(found(&blog).await, []);
+    nodes.delete("together", &DeleteParams::default()).await.unwrap();
 }

@@ -175,6 +175,8 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
         recorder,
         unservable: Default::default(),
         relist: Default::default(),
+        api: Default::default(),
+        capacity: Default::default(),
         stop_schedule: Default::default(),
         shutdown,
     }

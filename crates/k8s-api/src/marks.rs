@@ -38,6 +38,8 @@ pub const FORGET_ANNOTATION: &str = "kube-vip.io/forget";
 pub const BY_RANK_ANNOTATION: &str = "kube-vip.io/by-rank";
 /// Annotation on a MultiCluster: how long an automatic failback waits for the Jobs that run in that member.
 pub const FAILBACK_JOB_WAIT_ANNOTATION: &str = "kube-vip.io/failback-job-wait";
+/// Annotation on a MultiCluster: an integer. When many fleets fail over at once, those with a higher one start first.
+pub const PRIORITY_ANNOTATION: &str = "kube-vip.io/priority";
 
 /// The longest label value Kubernetes takes.
 const LABEL_VALUE_MAX: usize = 63;

@@ -2,6 +2,7 @@
 
 use flagship_k8s_api::{
     ADMIT_ANNOTATION, BY_RANK_ANNOTATION, Command, FORGET_ANNOTATION, MultiCluster, OperatorOrder, OrderKind,
+    PRIORITY_ANNOTATION,
 };
 use flagship_types::MemberName;
 use kube::api::{Patch, PatchParams};
@@ -35,6 +36,17 @@ pub(crate) struct Annotation {
     pub value: String,
     /// What is asked for, or why that is not known: a sentence.
     pub order: Result<Order, String>,
+}
+
+/// The fleet's priority in the daemon's request queue.
+///
+/// # Errors
+/// A sentence: it is no integer.
+pub(crate) fn priority(object: &MultiCluster) -> Result<i32, String> {
+    let Some(value) = object.annotations().get(PRIORITY_ANNOTATION) else { return Ok(0) };
+    value.trim().parse().map_err(|error| {
+        format!("{PRIORITY_ANNOTATION} is ignored: {error}; give an integer, such as \"100\"")
+    })
 }
 
 /// The command annotations on the object.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use flagship_payload::Urgency;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder};
 use tokio::sync::mpsc;
@@ -54,7 +55,7 @@ impl Publisher {
         let (queue, mut notices) = mpsc::channel::<Notice>(QUEUE);
         tokio::spawn(async move {
             while let Some(notice) = notices.recv().await {
-                let event = event(&notice);
+                let (event, _seat) = (event(&notice), caller.seat(Urgency::Status).await);
                 if let Err(error) = caller.retrying(Verb::Create, || recorder.publish(&event, &about)).await {
                     debug!(reason = notice.reason, %error, "event not published");
                 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use flagship_k8s_api::LOCAL_LEASE;
-use flagship_payload::Retries;
+use flagship_payload::{MemberApi, Retries, Seat, Urgency};
 use jiff::Timestamp;
 
 use crate::daemon::planted::{self, PlantedBug};
@@ -132,11 +132,22 @@ pub(crate) struct Caller {
     /// How all calls went, and those among them that write. The replica lease alone writes four times in
     /// [`REACH_WINDOW`].
     reach: Arc<Mutex<(Reach, Reach)>>,
+    queue: Option<MemberApi>,
 }
 
 impl Caller {
     pub(crate) fn new(observer: Arc<dyn Observer>) -> Self {
-        Self { observer, reach: Arc::default() }
+        Self { observer, reach: Arc::default(), queue: None }
+    }
+
+    /// The same, with this member's place in the daemon's request queue.
+    pub(crate) fn queued(self, queue: MemberApi) -> Self {
+        Self { queue: Some(queue), ..self }
+    }
+
+    /// Waits for the member's turn. Calls that take no seat first, such as those for Leases, never wait.
+    pub(crate) async fn seat(&self, urgency: Urgency) -> Option<Seat> {
+        Some(self.queue.as_ref()?.seat(urgency).await)
     }
 
     /// Makes one call within [`CALL_TIMEOUT`].

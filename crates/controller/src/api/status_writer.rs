@@ -10,6 +10,7 @@ use flagship_k8s_api::{
     conditions as k8s_conditions,
 };
 use flagship_node::{DurableRecord, Store, StoreError};
+use flagship_payload::Urgency;
 use flagship_types::{Callsign, Epoch};
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
@@ -268,8 +269,13 @@ impl StatusWriter {
     }
 
     async fn run(mut self, mut queue: mpsc::Receiver<Request>, mut pictures: watch::Receiver<Picture>) {
-        let mut due: Option<Instant> = None;
+        let (mut due, caller): (Option<Instant>, _) = (None, self.caller.clone());
         loop {
+            // The picture waits for its turn here, where a vote can overtake it. Meanwhile newer pictures replace it.
+            let turn = async move |caller: &Caller| {
+                sleep_until(due).await;
+                caller.seat(Urgency::Status).await
+            };
             tokio::select! {
                 biased;
                 request = queue.recv() => match request {
@@ -282,7 +288,7 @@ impl StatusWriter {
                     }
                     due = Some(Instant::now() + DEBOUNCE);
                 }
-                () = sleep_until(due) => {
+                _seat = turn(&caller) => {
                     due = self.show(&mut pictures).await.err().map(|error| Instant::now() + pause_after(&error));
                 }
             }
@@ -290,6 +296,7 @@ impl StatusWriter {
     }
 
     async fn serve(&mut self, request: Request, pictures: &mut watch::Receiver<Picture>) {
+        let _seat = self.caller.seat(Urgency::Vote).await;
         // Whoever asked may have been cancelled; what was written stands.
         let (result, reply) = match request {
             Request::Change(change, reply) => {

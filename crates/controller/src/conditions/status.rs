@@ -44,7 +44,7 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
         worst_case_failover_seconds: view
             .snapshot
             .zip(view.settings)
-            .and_then(|(snapshot, settings)| worst_case::of(snapshot, settings)),
+            .and_then(|(snapshot, settings)| worst_case::of(snapshot, settings, view.other_fleets)),
         inventory: view.progress.inventory.clone(),
         kept: view.progress.kept.clone(),
         job_runs: view.progress.job_runs.clone(),

@@ -39,6 +39,8 @@ pub(crate) struct View<'a> {
     pub commands: Commands<'a>,
     pub member: &'a MemberName,
     pub generation: Option<i64>,
+    /// How many other members the daemon has, and how many objects their payloads have.
+    pub other_fleets: (usize, usize),
     /// The settings in use; `None` if there never were usable ones.
     pub settings: Option<&'a Settings>,
     /// `None` while no node runs.

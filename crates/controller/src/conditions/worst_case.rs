@@ -20,6 +20,10 @@ const QUERY_EXTRA: Duration = Duration::from_millis(50);
 /// What the election itself takes.
 const ELECTION: Duration = Duration::from_secs(1);
 
+/// What each object of another fleet may take of the API server's time; its election counts as four objects.
+const PER_OBJECT: Duration = Duration::from_millis(25);
+const OBJECTS_PER_ELECTION: usize = 4;
+
 /// What the time depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Circumstances {
@@ -33,7 +37,11 @@ struct Circumstances {
 }
 
 /// `None`: nobody would take over.
-pub(crate) fn of(snapshot: &Snapshot, settings: &Settings) -> Option<WorstCaseStatus> {
+pub(crate) fn of(
+    snapshot: &Snapshot,
+    settings: &Settings,
+    other_fleets: (usize, usize),
+) -> Option<WorstCaseStatus> {
     let leader = snapshot.leader.as_ref()?;
     let others: Vec<&MemberSnapshot> = (snapshot.members.iter())
         .filter(|member| member.name != *leader && matches!(member.state, State::Alive | State::Suspect))
@@ -50,7 +58,7 @@ pub(crate) fn of(snapshot: &Snapshot, settings: &Settings) -> Option<WorstCaseSt
         one_observer: others.len() == 1,
         rtt: snapshot.members.iter().filter_map(|member| member.rtt).max().unwrap_or(RTT_STEP),
     };
-    let crash = crash(circumstances, &snapshot.config);
+    let crash = crash(circumstances, &snapshot.config) + queueing(other_fleets);
     Some(WorstCaseStatus { crash: seconds(crash), announced_restart: seconds(crash + AWAY_GRACE) })
 }
 
@@ -65,6 +73,14 @@ fn crash(circumstances: Circumstances, config: &FleetConfig) -> Duration {
         Mode::Availability => elected,
         Mode::Quorum => elected.max(config.lease) + successor_wait(config.stop_grace),
     }
+}
+
+/// How long the daemon's other fleets, with this many objects, may be ahead in the request queue. It is rounded up to a
+/// power of two, so one more fleet seldom rewrites the status of all.
+fn queueing((fleets, objects): (usize, usize)) -> Duration {
+    let time = PER_OBJECT * u32::try_from(objects + fleets * OBJECTS_PER_ELECTION).unwrap_or(u32::MAX);
+    let seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
+    Duration::from_secs(if fleets == 0 { 0 } else { seconds.next_power_of_two() })
 }
 
 /// Rounded up.
@@ -95,6 +111,13 @@ mod tests {
     }
 
     #[test]
+    fn other_fleets_add_their_objects_in_coarse_steps() {
+        let added = [(0, 0), (1, 4), (9, 36), (99, 396), (100, 400), (2, 5000)]
+            .map(|others| queueing(others).as_secs());
+        assert_eq!(added, [0, 1, 2, 32, 32, 128]);
+    }
+
+    #[test]
     fn as_worked_out_by_hand() {
         let available = FleetConfig::default();
         // 1 + 2 + 0.25 + 2 + 3 + 1.
@@ -122,8 +145,9 @@ mod tests {
     #[test]
     fn who_is_there_counts() {
         let mut fleet = snapshot();
-        let says =
-            |fleet: &Snapshot| of(fleet, &settings()).map(|worst| (worst.crash, worst.announced_restart));
+        let says = |fleet: &Snapshot| {
+            of(fleet, &settings(), (0, 0)).map(|worst| (worst.crash, worst.announced_restart))
+        };
         assert_eq!(says(&fleet), None, "nobody else");
         fleet.members.push(peer("sheffield", State::Alive));
         assert_eq!(says(&fleet), Some((11, 41)), "one observer, rounded up");
@@ -141,7 +165,7 @@ mod tests {
     #[test]
     fn without_a_majority_or_with_witnesses_only_nobody_takes_over() {
         let mut fleet = snapshot();
-        let says = |fleet: &Snapshot| of(fleet, &settings()).map(|worst| worst.crash);
+        let says = |fleet: &Snapshot| of(fleet, &settings(), (0, 0)).map(|worst| worst.crash);
         fleet.config = quorum();
         let witness = MemberSnapshot { role: Some(Role::Witness), ..peer("witness", State::Alive) };
         fleet.members.push(witness);

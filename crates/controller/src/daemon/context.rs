@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::MultiCluster;
-use flagship_payload::Owner;
+use flagship_payload::{Capacity, Owner, SharedApi};
 use flagship_types::{MemberName, OnShutdown};
 use kube::runtime::events::Recorder;
 use kube::{Client, ResourceExt};
@@ -45,6 +45,8 @@ pub(crate) struct Context {
     pub observer: Arc<dyn Observer>,
     pub recorder: Recorder,
     pub relist: Relist,
+    pub api: SharedApi,
+    pub capacity: Capacity,
     pub stop_schedule: StopSchedule,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,

@@ -136,6 +136,7 @@ fn bench_of(client: kube::Client, status: &MultiClusterStatus) -> Bench {
         cluster: session.payload_cluster(),
         owner: session.identity.owner(),
         node: node.clone(),
+        capacity: session.context.capacity.share(&session.identity.owner()),
         tracker: watch::Sender::default(),
         ignored: watch::Sender::default(),
         outdated: tokio::sync::Notify::new(),

@@ -232,6 +232,7 @@ impl Session {
             commands: self.commands(),
             member: &self.identity.member,
             generation,
+            other_fleets: self.context.api.member(&self.identity.owner()).others(),
             settings: member.map(|member| &member.settings),
             snapshot: snapshot.as_deref(),
             progress: &progress,
@@ -333,7 +334,9 @@ impl Session {
     pub(crate) fn payload_cluster(&self) -> Cluster {
         let ignored = self.object.borrow().annotations().get(IGNORE_PREFLIGHT_ANNOTATION).cloned();
         let cluster = self.connections.to(&self.destination(), &self.context, &self.identity.namespace);
-        cluster.accepting_volume_loss(ignored.is_some_and(|ignored| Check::Volumes.is_in(&ignored)))
+        cluster
+            .sharing(self.context.api.member(&self.identity.owner()))
+            .accepting_volume_loss(ignored.is_some_and(|ignored| Check::Volumes.is_in(&ignored)))
     }
 
     /// What is in the cluster: what the status says, and what carries the label, with the newest term on it. While the

@@ -125,6 +125,7 @@ impl Steps {
         replica_lease: ReplicaLeaseWatch,
         known: flagship_payload::Progress,
     ) -> (Self, impl Future<Output = ()> + Send, mpsc::Receiver<Happening>) {
+        let cluster = cluster.sharing(context.api.member(&owner));
         let (happenings, heard) = Teller::new();
         let progress = watch::Sender::new(Progress {
             inventory: known.inventory.to_status(),
@@ -148,6 +149,7 @@ impl Steps {
             owner: owner.clone(),
             node: node.clone(),
             tracker: Tracker::new(known),
+            capacity: context.capacity.share(&owner),
             ignored: watch::Sender::default(),
             outdated: Notify::new(),
             record: watch::Sender::default(),

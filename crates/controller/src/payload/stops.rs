@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions, short_hash};
 use flagship_node::NodeHandle;
-use flagship_payload::{Cluster, Inventory, Owner, Tracker, TriedDelete};
+use flagship_payload::{Cluster, Inventory, Owner, Tracker, TriedDelete, Urgency};
 use flagship_types::quorum::pods_time;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
@@ -77,11 +77,14 @@ impl Trials {
         {
             return Ok(last.untried.clone());
         }
+        let cluster = cluster.clone().sharing(self.context.api.member(&self.owner));
         let (before, began) = (self.last.take(), Instant::now());
         // The other half of the time is for the pods.
         let patience = (pods_time(stop_grace) / 2).max(LEAST);
-        let (deletes, untried) =
-            cluster.dry_run_deletes(&self.owner, inventory, patience).await.map_err(|error| {
+        let (deletes, untried) = Urgency::Trial
+            .scope(cluster.dry_run_deletes(&self.owner, inventory, patience))
+            .await
+            .map_err(|error| {
                 before.inspect(|before| schedule.failed(&before.passed));
                 error.to_string()
             })?;

@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use flagship_payload::{Check, Plan};
+use flagship_payload::{Check, Plan, Urgency};
 use tokio::time::Instant;
 
 use crate::api::happenings::Happening;
@@ -31,7 +31,9 @@ impl Steps {
             self.find_unmanaged(&plan).await;
             Ok(plan)
         };
-        let findings = match Box::pin(self.checks.start(target, plan)).await {
+        // Until it has passed, this member cannot be elected.
+        let urgency = if self.validity() == Validity::Valid { Urgency::Trial } else { Urgency::Apply };
+        let findings = match urgency.scope(self.checks.start(target, plan)).await {
             Ok(findings) => findings,
             Err(Aborted::Invalid(reason, message)) => return self.unfit(target, reason, &message),
             Err(Aborted::Transient(error)) => return self.not_validated(target, &error),

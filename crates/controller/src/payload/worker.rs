@@ -147,6 +147,9 @@ impl PayloadWorker {
     fn begin(&self, directive: &Directive) {
         let running = matches!(directive, Directive::Run { .. } | Directive::Hold);
         let stopping = matches!(directive, Directive::Stop { .. });
+        if running {
+            self.steps.checks.capacity.withdraw();
+        }
         self.steps.report(|progress| {
             progress.settled = false;
             if !running {

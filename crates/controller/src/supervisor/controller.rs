@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{Fencing, MultiCluster};
+use flagship_payload::{Capacity, SharedApi};
 use futures::StreamExt;
 use kube::runtime::events::{Recorder, Reporter};
 use kube::runtime::watcher::{self, Event};
@@ -14,6 +15,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::api::annotations::priority;
 use crate::api::request::Caller;
 use crate::api::watches::watch_objects;
 use crate::api::{admission, finalizer};
@@ -71,6 +73,8 @@ impl Controller {
             recorder,
             unservable: Default::default(),
             relist: Relist::default(),
+            api: SharedApi::default(),
+            capacity: Capacity::default(),
             stop_schedule: StopSchedule::default(),
             shutdown,
         });
@@ -171,6 +175,7 @@ impl Controller {
             return None;
         };
         let key = key(&identity);
+        self.context.api.member(&identity.owner()).enter(priority(&object).unwrap_or_default());
         let object = Arc::new(object);
         match self.workers.get(&key) {
             Some(entry) if entry.identity == identity && !entry.gone.is_cancelled() => {
@@ -213,7 +218,11 @@ impl Controller {
     /// Forgets workers of objects that are gone; starts those anew that ended although their object is there and has
     /// something to do for them.
     fn look_after_workers(&mut self) {
-        self.workers.retain(|_, entry| !(entry.task.is_finished() && entry.gone.is_cancelled()));
+        for (_, entry) in
+            self.workers.extract_if(.., |_, entry| entry.task.is_finished() && entry.gone.is_cancelled())
+        {
+            self.context.api.member(&entry.identity.owner()).leave();
+        }
         let is_needed =
             |entry: &&Entry| entry.task.is_finished() && !finalizer::is_let_go(&entry.object.borrow());
         let ended: Vec<_> = self.workers.values().filter(is_needed).collect();

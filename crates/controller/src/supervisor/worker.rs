@@ -82,6 +82,7 @@ impl Worker {
             }
             None => Caller::new(Arc::clone(&self.context.observer)),
         };
+        let caller = caller.queued(self.context.api.member(&self.identity.owner()));
         let about = self.object.borrow().object_ref(&());
         let events = Publisher::spawn(self.context.recorder.clone(), caller.clone(), about);
         let recall = Recall::default();

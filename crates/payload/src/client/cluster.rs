@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use flagship_k8s_api::{Destination, FIELD_MANAGER, OUTSIDE_ANNOTATION};
 use flagship_types::{Denied, Purpose, Term};
+use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryFutureExt as _};
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams};
 use kube::core::{ApiResource, PartialObjectMeta};
@@ -16,7 +17,9 @@ use kube::discovery::Discovery;
 use serde_json::Value;
 
 use crate::client::permits::Permits;
+use crate::client::queue::Urgency;
 use crate::client::retry::Retries;
+use crate::client::shared::MemberApi;
 use crate::client::throttle::Throttle;
 use crate::model::catalog::{Catalog, resource_of};
 use crate::model::error::ApiError;
@@ -32,6 +35,8 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const ADMISSION: Duration = Duration::from_secs(12);
 /// Of one request that is not answered so many are under way, the first included.
 const MOST_UNDER_WAY: usize = 4;
+/// How long a member waits for another one's discovery before it asks itself.
+const SHARED_DISCOVERY: Duration = Duration::from_secs(1);
 /// Requests under way at once: an API server's fair queue gives one client about as many seats, more would only wait.
 pub(crate) const CONCURRENCY: usize = 16;
 
@@ -47,6 +52,7 @@ pub struct Cluster {
     /// In a hurry: how often the same is asked again while it is not answered.
     ask_again: Option<Duration>,
     throttle: Arc<Throttle>,
+    shared: Option<MemberApi>,
     /// The MultiClusters that payloads here belong to are objects of this cluster.
     pub(crate) has_owners: bool,
     pub(crate) accepts_volume_loss: bool,
@@ -64,6 +70,7 @@ impl Cluster {
             catalog: Arc::default(),
             ask_again: None,
             throttle: Arc::default(),
+            shared: None,
             has_owners: true,
             accepts_volume_loss: false,
         }
@@ -74,6 +81,12 @@ impl Cluster {
     #[must_use]
     pub fn serving(self, destination: &Destination) -> Self {
         Self { has_owners: destination.kube_config.is_none(), ..self }
+    }
+
+    /// The same, with the daemon's request queue and discovery, unless it leads to another cluster.
+    #[must_use]
+    pub fn sharing(self, shared: MemberApi) -> Self {
+        Self { shared: self.has_owners.then_some(shared), ..self }
     }
 
     /// The same, but a stop goes on if the protection of a PVC is refused for good.
@@ -154,6 +167,10 @@ impl Cluster {
         let mut failed_before = !may_retry;
         loop {
             let seat = if urgent { None } else { Some(self.throttle.seat().await) };
+            // Before the permit, which is only good for a moment.
+            let urgency = if urgent { Urgency::Stop } else { Urgency::current() };
+            let turn =
+                OptionFuture::from(self.shared.as_ref().map(|shared| Box::pin(shared.seat(urgency)))).await;
             let timeout = permit().await?;
             let mut pause = None;
             // Boxed, or debug builds overflow their stack with nested copies of it.
@@ -163,7 +180,7 @@ impl Cluster {
             if code == Some(429) {
                 self.throttle.lower();
             }
-            drop(seat);
+            drop((seat, turn));
             let Some(pause) = pause.filter(|_| may_retry) else {
                 self.throttle.set_exhausted(failed_before && matches!(code, Some(429 | 500..)));
                 return Ok(answer);
@@ -267,6 +284,17 @@ impl Cluster {
 
     /// Asks again which kinds the cluster serves.
     pub async fn refresh_catalog(&self) -> Result<Arc<Catalog>, ApiError> {
+        let read = Box::pin(self.read_catalog());
+        // An urgent stop does not wait for the request of a trial.
+        let catalog = match self.shared.as_ref().filter(|_| self.ask_again.is_none()) {
+            Some(shared) => shared.catalog().get(Duration::ZERO, SHARED_DISCOVERY, read).await?,
+            None => Arc::new(read.await?),
+        };
+        *self.catalog.write().unwrap_or_else(PoisonError::into_inner) = Some(catalog.clone());
+        Ok(catalog)
+    }
+
+    async fn read_catalog(&self) -> Result<Catalog, ApiError> {
         let discovery = || Discovery::new(self.client.clone()).run_aggregated();
         let discovery = self.ask(Verb::Discover, "the served kinds", discovery).await?;
         // The client library reads an answer in the older form as a list of no groups, and then whatever runs here would
@@ -274,9 +302,7 @@ impl Cluster {
         if !discovery.has_group("") || discovery.groups().count() == 1 {
             return Err(ApiError::NoDiscovery);
         }
-        let catalog = Arc::new(Catalog::from_discovery(&discovery));
-        *self.catalog.write().unwrap_or_else(PoisonError::into_inner) = Some(catalog.clone());
-        Ok(catalog)
+        Ok(Catalog::from_discovery(&discovery))
     }
 
     pub(crate) fn forget_catalog(&self) {

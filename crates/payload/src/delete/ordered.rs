@@ -7,6 +7,7 @@ use flagship_types::Purpose;
 
 use crate::client::cluster::Cluster;
 use crate::client::permits::Permits;
+use crate::client::queue::Urgency;
 use crate::delete::deletion::{Deletion, is_definition, is_namespace};
 use crate::delete::operated::Operated;
 use crate::delete::tracked::Tracked;
@@ -29,7 +30,7 @@ impl Cluster {
         tracker: &Tracker,
     ) -> Result<usize, DeleteError> {
         let ids = tracker.borrow().inventory.ids();
-        Box::pin(self.delete(&ids, owner, permits, Purpose::Delete, timeout, tracker)).await
+        Urgency::Stop.scope(self.delete(&ids, owner, permits, Purpose::Delete, timeout, tracker)).await
     }
 
     pub(crate) async fn delete(

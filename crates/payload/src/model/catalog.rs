@@ -19,7 +19,7 @@ pub struct Kind {
 }
 
 /// All kinds of a cluster in all their versions, the preferred version of each first.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
     kinds: BTreeMap<GroupKind, Vec<Kind>>,
     /// Kinds, with their versions, whose status is a field like any other: nobody else writes it.

@@ -7,6 +7,7 @@ use crate::model::error::ApiError;
 use crate::model::owner::Owner;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
+use crate::preflight::capacity::CapacityShare;
 use crate::preflight::obstacle::{Check, Obstacle, Severity};
 use crate::preflight::volumes::VolumeAccess;
 
@@ -16,6 +17,19 @@ impl Cluster {
     /// # Errors
     /// A request failed; retrying may help.
     pub async fn preflight_start(&self, plan: &Plan, checked: &Checked) -> Result<Vec<Obstacle>, ApiError> {
+        Box::pin(self.preflight_start_among(plan, checked, None)).await
+    }
+
+    /// The same, with a warning if the nodes could not take the daemon's other standby payloads as well.
+    ///
+    /// # Errors
+    /// A request failed; retrying may help.
+    pub async fn preflight_start_among(
+        &self,
+        plan: &Plan,
+        checked: &Checked,
+        share: Option<&CapacityShare>,
+    ) -> Result<Vec<Obstacle>, ApiError> {
         let (hindrances, mut demands) = self.try_admission(plan).await?;
         let actions = || plan.objects().iter().zip(checked.actions());
         // The pods of a retained workload already count as used quota and capacity.
@@ -26,7 +40,7 @@ impl Cluster {
             actions().filter(|(_, action)| **action == Action::Create).map(|(object, _)| object).collect();
         let mut found: Vec<Obstacle> = hindrances.into_iter().map(Into::into).collect();
         found.extend(Box::pin(self.check_references(plan)).await?.into_obstacles());
-        let nodes = self.check_nodes(&mut demands).await?;
+        let nodes = self.check_nodes(&mut demands, share).await?;
         found.extend(self.check_quotas(plan, &created, &demands).await?);
         found.extend(nodes);
         Ok(found)
@@ -40,7 +54,7 @@ impl Cluster {
         let (_, mut demands) = self.try_admission(plan).await?;
         // The stop frees the capacity that they need.
         demands.iter_mut().for_each(|demand| demand.requests.0.clear());
-        self.check_nodes(&mut demands).await
+        self.check_nodes(&mut demands, None).await
     }
 
     /// Checks that a planned stop would finish and leave nothing running. `plan` is `None` while the payload is invalid.

@@ -2,6 +2,7 @@
 //! finish. They only read and dry-run. A check without the RBAC permissions it needs yields a warning.
 
 pub(crate) mod admission;
+pub(crate) mod capacity;
 pub(crate) mod checks;
 pub(crate) mod demand;
 pub(crate) mod hindrance;

@@ -29,6 +29,8 @@ pub enum Check {
     Incomplete,
     /// A stop would lose no volume, and the payload would find each again.
     Volumes,
+    /// The nodes could take all payloads that stand by in this cluster at once. Only ever a warning.
+    SharedCapacity,
 }
 
 impl Check {
@@ -43,6 +45,7 @@ impl Check {
         Self::Rollout,
         Self::Incomplete,
         Self::Volumes,
+        Self::SharedCapacity,
     ];
 
     /// Its name in [`IGNORE_PREFLIGHT_ANNOTATION`].
@@ -57,6 +60,7 @@ impl Check {
             Self::Rollout => "rollout",
             Self::Incomplete => "incomplete",
             Self::Volumes => "volumes",
+            Self::SharedCapacity => "shared-capacity",
         }
     }
 

@@ -2,6 +2,7 @@
 //! affinity, topology spread, host ports and volume topology.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -13,12 +14,13 @@ use crate::preflight::obstacle::{Check, Obstacle, Severity};
 const MAX_CAUSES: usize = 3;
 
 pub(super) struct Node {
-    pub(super) object: Value,
+    pub(super) object: Arc<Value>,
     free: Resources,
 }
 
 impl Node {
-    pub(super) fn new(object: Value) -> Self {
+    pub(super) fn new(object: impl Into<Arc<Value>>) -> Self {
+        let object = object.into();
         let mut free = Resources::parse(&object["status"]["allocatable"]);
         // Virtual nodes may not report these. An unreported extended resource, such as a GPU, is absent.
         for name in ["cpu", "memory", "ephemeral-storage", "pods"] {
@@ -27,8 +29,8 @@ impl Node {
         Self { object, free }
     }
 
-    pub(super) fn occupy(&mut self, pod_spec: &Value) {
-        take(&mut self.free, &Resources::of_pod(pod_spec, "requests"));
+    pub(super) fn occupy(&mut self, requests: &Resources) {
+        take(&mut self.free, requests);
     }
 }
 
@@ -91,9 +93,12 @@ fn rejections(nodes: &[Node], demand: &Demand) -> String {
 }
 
 /// The workload with the most severe lack of capacity.
-pub(super) fn lacks_capacity<'a>(nodes: &[Node], demands: &'a [Demand]) -> Option<(&'a Demand, Severity)> {
+pub(super) fn lacks_capacity<'a>(
+    nodes: &[Node],
+    demands: impl IntoIterator<Item = &'a Demand>,
+) -> Option<(&'a Demand, Severity)> {
     let placeable =
-        demands.iter().map(|demand| (demand, eligible(nodes, demand))).filter(|(_, on)| !on.is_empty());
+        demands.into_iter().map(|demand| (demand, eligible(nodes, demand))).filter(|(_, on)| !on.is_empty());
     let (mut essential, others): (Vec<_>, Vec<_>) = placeable.partition(|(demand, _)| demand.is_essential());
     // DaemonSets have no choice of node, so they go first; then the pods that fit least often.
     essential.sort_by_cached_key(|(demand, on)| {

@@ -107,7 +107,7 @@ impl Cluster {
         for demand in &mut *demands {
             demand.replicas = sizes.get(&demand.of).map_or(demand.replicas, |size| u64::from(*size));
         }
-        let mut found = self.check_nodes(demands).await?;
+        let mut found = self.check_nodes(demands, None).await?;
         found.extend(self.check_quotas(plan, new, demands).await?);
         found.retain(|obstacle| obstacle.severity > Severity::Warning);
         Ok(found)

@@ -75,7 +75,9 @@ fn capacity_counts_every_replica_and_the_pods_already_there() {
     assert_eq!(verdict(&nodes, &[web(1, "1"), workload("Job", 9, &cpu("1"))]), None, "Jobs take turns");
     let gpu = json!({"containers": [{"resources": {"limits": {"example.com/gpu": 1}}}]});
     assert_eq!(verdict(&nodes, &[workload("Deployment", 1, &gpu)]), Some(Fatal));
-    nodes.iter_mut().for_each(|node| node.occupy(&cpu("950m")));
+    nodes
+        .iter_mut()
+        .for_each(|node| node.occupy(&super::demand::Resources::of_pod(&cpu("950m"), "requests")));
     assert_eq!(verdict(&nodes, &[web(1, "100m")]), Some(Fatal));
 }
 
@@ -137,7 +139,7 @@ fn without_nodes_a_stranded_pod_is_told_from_an_unready_one() {
 #[test]
 fn the_serving_threshold_decides_how_many_pods_must_fit() {
     let mut nodes = [node(&json!({})), node(&json!({}))];
-    nodes[0].occupy(&cpu("1"));
+    nodes[0].occupy(&super::demand::Resources::of_pod(&cpu("1"), "requests"));
     for (kind, by_default) in [("Deployment", Some(Degraded)), ("DaemonSet", None)] {
         let mut demands = [workload(kind, 2, &cpu("600m"))];
         assert_eq!(verdict(&nodes, &demands), by_default);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flagship_k8s_api::HookPoint;
 use flagship_node::{Diagnosis, NodeHandle, Verdict, wall_ms};
-use flagship_payload::{Check, Cluster, Obstacle, Owner, Plan, PlanError, Severity, Tracker};
+use flagship_payload::{CapacityShare, Check, Cluster, Obstacle, Owner, Plan, PlanError, Severity, Tracker};
 use tokio::sync::{Notify, watch};
 
 use super::findings::Findings;
@@ -42,6 +42,7 @@ pub(crate) struct Checks {
     pub owner: Owner,
     pub node: NodeHandle,
     pub tracker: Tracker,
+    pub capacity: CapacityShare,
     pub progress: watch::Receiver<Progress>,
     /// The value of the annotation that overrides checks.
     pub ignored: watch::Sender<String>,
@@ -60,6 +61,9 @@ impl Checks {
             self.cluster.plan(&texts, &self.owner, discovery::reach(&self.context)).await
         };
         let plan = plan.await;
+        if let Ok(plan) = &plan {
+            self.context.api.member(&self.owner).set_objects(plan.objects().len());
+        }
         if !plan.as_ref().is_err_and(PlanError::is_transient) {
             let outline = plan.as_ref().ok().map(|plan| Arc::new(plan.outline()));
             amend(&self.record, |record| record.set_outline(outline, wall_ms()));
@@ -96,7 +100,8 @@ impl Checks {
                 Err(error) => return Err(Aborted::Transient(error.to_string())),
             }
         }
-        let found = Box::pin(self.cluster.preflight_start(&plan, &checked)).await;
+        let share = target.settings.destination.kube_config.is_none().then_some(&self.capacity);
+        let found = Box::pin(self.cluster.preflight_start_among(&plan, &checked, share)).await;
         let mut found = found.map_err(|error| Aborted::Transient(error.to_string()))?;
         found.extend(Box::pin(self.cluster.cron_job_permission(&plan)).await);
         Ok(self.findings(found))

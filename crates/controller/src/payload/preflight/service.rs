@@ -16,6 +16,7 @@ use tracing::Instrument;
 
 use super::jobs::{DEFAULT_WAIT, JobWait};
 use super::{Preflight, next_event};
+use crate::api::annotations::priority;
 use crate::api::happenings::{Happening, Teller};
 use crate::daemon::tasks::{AbortOnDrop, tell};
 use crate::payload::progress::{Progress, Validity};
@@ -40,7 +41,13 @@ impl Preflight {
         self.submit(PreflightInput::Enable).await;
         let task = async move {
             let overrides = async {
+                let mut refused = None;
                 while object.changed().await.is_ok() {
+                    let wrong = priority(&object.borrow()).err();
+                    if let Some(note) = wrong.clone().filter(|_| wrong != refused) {
+                        happenings.tell(Happening::warning("CommandRefused", note).event_only());
+                    }
+                    refused = wrong;
                     this.read_job_wait(&object.borrow(), &mut job_wait, &happenings);
                     this.read_overrides(&object.borrow_and_update(), &happenings);
                 }

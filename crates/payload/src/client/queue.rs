@@ -1,0 +1,245 @@
+//! The daemon's one queue for requests to its API server. It keeps a burst, such as a hundred failovers at once, from
+//! starving what is more urgent. Lease requests never wait here.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+/// How often a request that waits looks for seats that have expired.
+const RECHECK: Duration = Duration::from_millis(125);
+/// After this time, status writes and trials compete as equals with applies, so a long burst cannot starve them.
+const PROMOTED_AFTER: Duration = Duration::from_secs(5);
+
+tokio::task_local! {
+    static URGENCY: Urgency;
+}
+
+/// What a request is for, the least urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Urgency {
+    /// Periodic dry runs.
+    Trial,
+    /// The status for people, and Events.
+    Status,
+    /// Starting and maintaining a payload.
+    Apply,
+    /// What a member must store before it answers its fleet.
+    Vote,
+    /// Stopping a payload.
+    Stop,
+}
+
+impl Urgency {
+    /// Gives this urgency to the requests that `work` makes through a [`Cluster`](crate::Cluster).
+    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+        URGENCY.scope(self, Box::pin(work))
+    }
+
+    pub(crate) fn current() -> Self {
+        URGENCY.try_with(|urgency| *urgency).unwrap_or(Self::Apply)
+    }
+
+    /// A request starts only while fewer seats than this are taken, so some are always left for more urgent ones. One
+    /// payload uses at most 16 for an apply, and 64 for a stop.
+    fn seats(self) -> usize {
+        match self {
+            Self::Trial => 18,
+            Self::Status => 20,
+            Self::Apply => 24,
+            Self::Vote => 40,
+            Self::Stop => 64,
+        }
+    }
+
+    /// After this time a request gives up its seat. It then waits for a slow webhook, which must not hold up others.
+    fn holds_for(self) -> Duration {
+        Duration::from_millis(if self == Self::Stop { 250 } else { 1000 })
+    }
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Queue(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    tickets: u64,
+    waiting: BTreeMap<u64, Waiter>,
+    /// By ticket: whose it is, and when it expires.
+    seated: BTreeMap<u64, (Arc<str>, Instant)>,
+}
+
+struct Waiter {
+    member: Arc<str>,
+    priority: i32,
+    urgency: Urgency,
+    since: Instant,
+    called: Arc<Notify>,
+}
+
+/// A place in the daemon's request queue. Hold it while the request is under way.
+pub struct Seat {
+    queue: Queue,
+    ticket: u64,
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut state = self.queue.lock();
+        state.waiting.remove(&self.ticket);
+        state.seated.remove(&self.ticket);
+        state.call_next();
+    }
+}
+
+impl Queue {
+    /// Waits for the turn of one request. Its length is bounded by the members, as each has a bounded number under way.
+    pub(crate) async fn seat(&self, member: Arc<str>, priority: i32, urgency: Urgency) -> Seat {
+        let called = Arc::new(Notify::new());
+        let seat = {
+            let mut state = self.lock();
+            state.tickets += 1;
+            let ticket = state.tickets;
+            state.waiting.insert(
+                ticket,
+                Waiter { member, priority, urgency, since: Instant::now(), called: called.clone() },
+            );
+            state.call_next();
+            Seat { queue: self.clone(), ticket }
+        };
+        while timeout(RECHECK, called.notified()).await.is_err() {
+            let mut state = self.lock();
+            // One of them looks for all.
+            if state.waiting.first_key_value().is_some_and(|(first, _)| *first == seat.ticket) {
+                state.call_next();
+            }
+        }
+        seat
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Hands out free seats: by urgency, then by the fleet's priority, then to the member that has the fewest.
+    fn call_next(&mut self) {
+        let now = Instant::now();
+        self.seated.retain(|_, (_, expires)| *expires > now);
+        loop {
+            let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
+            self.seated.values().for_each(|(member, _)| *taken.entry(member).or_default() += 1);
+            let ranks = self.waiting.iter().map(|(ticket, waiter)| {
+                let floor =
+                    if now - waiter.since >= PROMOTED_AFTER { Urgency::Apply } else { Urgency::Trial };
+                let taken = taken.get(&*waiter.member).copied().unwrap_or_default();
+                (waiter.urgency.max(floor), waiter.priority, Reverse(taken), Reverse(*ticket))
+            });
+            let next = ranks.max().filter(|(urgency, ..)| self.seated.len() < urgency.seats());
+            let Some((ticket, waiter)) =
+                next.and_then(|(.., Reverse(ticket))| self.waiting.remove_entry(&ticket))
+            else {
+                return;
+            };
+            self.seated.insert(ticket, (waiter.member, now + waiter.urgency.holds_for()));
+            waiter.called.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::StreamExt;
+    use futures::future::join_all;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const FAST: Duration = Duration::from_millis(20);
+
+    /// Makes requests, 16 at a time. Returns how long all took.
+    async fn work(
+        queue: &Queue,
+        member: &str,
+        priority: i32,
+        urgency: Urgency,
+        requests: usize,
+        each: Duration,
+    ) -> Duration {
+        let began = Instant::now();
+        let request = async |_| {
+            let _seat = queue.seat(member.into(), priority, urgency).await;
+            assert!(queue.lock().seated.len() <= Urgency::Stop.seats());
+            sleep(each).await;
+        };
+        futures::stream::iter(0..requests).for_each_concurrent(16, request).await;
+        began.elapsed()
+    }
+
+    /// How long `measured` takes that starts during the failover of a hundred members.
+    async fn in_a_burst(
+        queue: &Queue,
+        requests: usize,
+        measured: impl Future<Output = Duration>,
+    ) -> Duration {
+        let member =
+            async |number: usize| work(queue, &number.to_string(), 0, Urgency::Apply, requests, FAST).await;
+        tokio::select! {
+            _ = join_all((0..100).map(member)) => panic!("it came last"),
+            took = async { sleep(FAST * 5).await; measured.await } => took,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_payload_alone_never_waits() {
+        for urgency in [Urgency::Trial, Urgency::Apply, Urgency::Stop] {
+            assert_eq!(work(&Queue::default(), "a", 0, urgency, 160, FAST).await, FAST * 10);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stops_votes_and_important_fleets_pass_a_burst_of_applies() {
+        for (priority, urgency, rounds) in
+            [(0, Urgency::Stop, 1), (0, Urgency::Vote, 1), (1, Urgency::Apply, 2)]
+        {
+            let queue = Queue::default();
+            let took = in_a_burst(&queue, 20, work(&queue, "a", priority, urgency, 16, FAST)).await;
+            assert!(took <= FAST * rounds, "{urgency:?}: {took:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_status_write_waits_for_applies_but_not_for_ever() {
+        let queue = Queue::default();
+        let took = in_a_burst(&queue, 200, work(&queue, "a", 0, Urgency::Status, 1, FAST)).await;
+        assert!(took >= PROMOTED_AFTER && took <= PROMOTED_AFTER + FAST * 3, "{took:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn huge_payloads_and_slow_webhooks_hold_up_nobody_for_long() {
+        for (each, limit) in [(FAST, FAST * 3), (Duration::from_secs(10), Duration::from_millis(1300))] {
+            let queue = Queue::default();
+            let large =
+                join_all(["a", "b", "c"].map(|member| work(&queue, member, 0, Urgency::Apply, 5000, each)));
+            let small = async {
+                sleep(FAST).await;
+                work(&queue, "small", 0, Urgency::Apply, 4, FAST).await
+            };
+            let took = tokio::select! { _ = large => panic!("it came last"), took = small => took };
+            assert!(took <= limit, "{took:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_that_are_called_off_leave_nothing_behind() {
+        let queue = Queue::default();
+        in_a_burst(&queue, 20, async { Duration::ZERO }).await;
+        let state = queue.lock();
+        assert!(state.waiting.is_empty() && state.seated.is_empty());
+    }
+}
