@@ -11,8 +11,8 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 use x509_parser::public_key::PublicKey;
 
-/// The most identities read from one certificate: it serves several members of one daemon.
-const MAX_IDENTITIES: usize = 64;
+/// A TLS handshake message holds 64 KiB. This also bounds the identities in a certificate, to about a thousand.
+const MAX_BYTES: usize = 65_000;
 
 /// Why a certificate whose chain is good is of no use here.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -20,6 +20,11 @@ pub(crate) enum LeafError {
     /// Not readable.
     #[error("the certificate cannot be read")]
     Unreadable,
+    /// No peer would accept the handshake.
+    #[error(
+        "the certificate has {0} bytes, and a TLS handshake carries at most {MAX_BYTES}: spread its URIs over several certificates"
+    )]
+    TooLarge(usize),
     /// An RSA key.
     #[error(
         "the certificate has an RSA key, only ECDSA P-256 and Ed25519 are taken: issue it again with: flagship pki add-member --fleet CALLSIGN --member NAME --out DIR --force; with cert-manager: privateKey: {{algorithm: ECDSA, size: 256}}"
@@ -45,6 +50,9 @@ pub(crate) struct Leaf {
 impl Leaf {
     /// Reads a leaf and refuses keys and names that are of no use. The chain is not looked at.
     pub(crate) fn read(der: &CertificateDer<'_>) -> Result<Self, LeafError> {
+        if der.len() > MAX_BYTES {
+            return Err(LeafError::TooLarge(der.len()));
+        }
         let (_, certificate) = X509Certificate::from_der(der).map_err(|_| LeafError::Unreadable)?;
         if matches!(certificate.public_key().parsed(), Ok(PublicKey::RSA(_))) {
             return Err(LeafError::Rsa);
@@ -77,7 +85,7 @@ fn identities(certificate: &X509Certificate<'_>) -> Vec<MemberIdentity> {
         GeneralName::URI(uri) => uri.parse().ok(),
         _ => None,
     };
-    names.iter().filter_map(identity).take(MAX_IDENTITIES).collect()
+    names.iter().filter_map(identity).collect()
 }
 
 pub(super) fn system_time(unix_seconds: i64) -> SystemTime {

@@ -197,6 +197,29 @@ async fn rsa_keys_missing_identities_and_half_usages_are_refused() {
 }
 
 #[tokio::test]
+async fn every_identity_of_a_certificate_counts_until_it_outgrows_a_handshake() {
+    let fleet = Fleet::new("federation");
+    let mut a = fleet.start("newyork").await;
+    let attach = async |others: usize| {
+        let mut params = leaf_params("spiffe://flagship/fleet/federation/member/sheffield");
+        let uri =
+            |at| format!("spiffe://flagship/fleet/application-{at}/member/sheffield").try_into().unwrap();
+        params.subject_alt_names.splice(..0, (0..others).map(|at| SanType::URI(uri(at))));
+        let dir = fleet.dir.path().join(format!("with-{others}"));
+        sign(&fleet, &dir, &params, &KeyPair::generate().unwrap());
+        let transport = support::transport(&dir);
+        let attachment = transport.attach(support::endpoint("federation", "sheffield", 0)).await;
+        attachment.map(|attachment| Node { transport, attachment })
+    };
+    let mut b = attach(1000).await.unwrap();
+    let (link, _) = b.link_to(&mut a).await;
+    b.attachment.links.send(link, election(1));
+    assert_eq!(a.message().await, election(1));
+    let refused = attach(1200).await.err().unwrap().to_string();
+    assert!(refused.contains("spread its URIs over several certificates"), "{refused}");
+}
+
+#[tokio::test]
 async fn another_trust_domain_is_refused() {
     let fleet = Fleet::new("federation");
     let a = fleet.start("newyork").await;
