@@ -69,6 +69,7 @@ mod member {
     pub(crate) mod address;
     pub(crate) mod cannot_join;
     pub(crate) mod departure;
+    pub(crate) mod drain;
     pub(crate) mod ending_namespace;
     pub(crate) mod ends;
     pub(crate) mod fallback;

@@ -6,6 +6,7 @@ pub mod conditions;
 mod configuration;
 mod crd;
 mod destination;
+mod drain;
 #[allow(unreachable_pub, reason = "as below")]
 mod follow;
 #[allow(unreachable_pub, reason = "as below")]
@@ -31,6 +32,7 @@ pub use conditions::ConditionType;
 pub use configuration::{ConfigurationStatus, PauseStatus};
 pub use crd::{crd, crd_yaml};
 pub use destination::Destination;
+pub use drain::{DRAINED_ANNOTATION, Drain};
 pub use follow::Follow;
 pub use health::{GateKey, GateRef, HealthSettings, HealthSpec, MAX_GATES};
 pub use hooks::{FailurePolicy, Hook, HookPoint, HookSettings, HookSpec, HooksSpec};

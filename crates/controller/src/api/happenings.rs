@@ -345,7 +345,7 @@ pub(crate) fn stopping(term: Term, reason: ResignReason) -> Happening {
         ResignReason::Switchover => "an operator moves the lead to another member",
         ResignReason::Unhealthy => "it was not ready in time, and another member is healthy",
         ResignReason::NotCandidate => {
-            "its spec.candidate is false or a gate stayed closed, and another member is fit"
+            "it is drained, its spec.candidate is false or a gate stayed closed, and another member is fit"
         }
         ResignReason::Removal => "this MultiCluster is being deleted or leaves the fleet",
         ResignReason::Operator => "the daemon is to end, and nobody else here goes on",

@@ -74,7 +74,7 @@ pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
         Unfit::NotLinked => return format!("there is no link to {name}"),
         Unfit::Unheard => "has not said yet how it is",
         Unfit::Witness => "is a witness, and never leads",
-        Unfit::NoCandidate => "is no candidate (spec.candidate or spec.suspend of its object)",
+        Unfit::NoCandidate => "is no candidate (spec.candidate or spec.suspend of its object, or a drain)",
         Unfit::ApiAway => "cannot reach its API server, or could stop nothing there",
         Unfit::PayloadInvalid => "cannot run the payload, or has not checked it yet",
         Unfit::GateClosed => "has a gate in spec.health.gates that does not hold",
@@ -210,7 +210,7 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
             format!("the payload is not ready in time, and the lead stays here: {}", switchover(because))
         }
         Waiting::NoCandidate(because) => {
-            format!("spec.candidate is false, and the lead stays here: {}", switchover(because))
+            format!("this member is drained or spec.candidate is false, and the lead stays here: {}", switchover(because))
         }
         Waiting::Stuck(object) => format!("{object} does not go away: remove what holds it"),
         Waiting::OwnStop => stored("stop"),

@@ -8,7 +8,7 @@ use tracing::{info, warn};
 use crate::api::events::Notice;
 use crate::api::happenings::Happening;
 use crate::api::service::{ServiceWatch, Sight, Watched};
-use crate::member::node_config::{Change, change, node_spec};
+use crate::member::node_config::{Change, change};
 use crate::member::running::Member;
 use crate::member::session::Session;
 
@@ -41,7 +41,7 @@ impl Session {
     pub(crate) async fn relocate(&mut self, member: &mut Member) {
         let settings = self.located(member.settings.clone()).await;
         if change(&member.settings, &settings) == Change::Tell {
-            member.node.tell(Command::Spec(node_spec(&settings))).await;
+            member.node.tell(Command::Spec(member.drain.node_spec(&settings))).await;
             member.settings = settings;
         }
     }

@@ -96,6 +96,7 @@ impl Session {
             happenings,
             payload,
             preflight,
+            drain: Default::default(),
             gates,
             fenced,
             fence,

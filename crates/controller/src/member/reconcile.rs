@@ -26,7 +26,7 @@ use crate::member::departure::{Departure, Why, can_hand_over};
 use crate::member::ends::End;
 use crate::member::gate_timeout::GateTimer;
 use crate::member::leave::{CANNOT_ORPHAN, Removal, removal};
-use crate::member::node_config::{Change, change, node_spec, runs_under_a_lease};
+use crate::member::node_config::{Change, change, runs_under_a_lease};
 use crate::member::orders::Orders;
 use crate::member::pivot;
 use crate::member::probation::Probation;
@@ -206,6 +206,7 @@ impl Session {
         if self.look_after_memory() {
             return Some(Outcome::Rejoin);
         }
+        self.enforce_drain(member, &snapshot).await;
         let gates = member.gates.borrow().clone();
         self.tell_gates(&gates, noted);
         if std::mem::replace(&mut noted.diagnosis, progress.serving.diagnosis) != noted.diagnosis {
@@ -474,7 +475,7 @@ impl Session {
                 self.depart(Why::OtherFleet, ResignReason::Removal, member, noted).await;
                 return None;
             }
-            Change::Tell => member.node.tell(Command::Spec(node_spec(&settings))).await,
+            Change::Tell => member.node.tell(Command::Spec(member.drain.node_spec(&settings))).await,
             Change::Nothing => {}
         }
         member.generation = object.metadata.generation;

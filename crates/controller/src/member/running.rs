@@ -9,6 +9,7 @@ use tokio::task::JoinHandle;
 use crate::api::happenings::Happening;
 use crate::daemon::tasks::AbortOnDrop;
 use crate::fencing::fence::Fence;
+use crate::member::drain::Draining;
 use crate::payload::gates::Gates;
 use crate::payload::preflight::Preflight;
 use crate::payload::progress::{Progress, Target};
@@ -29,6 +30,7 @@ pub(crate) struct Member {
     pub happenings: mpsc::Receiver<Happening>,
     pub payload: AbortOnDrop,
     pub preflight: Preflight,
+    pub drain: Draining,
     pub gates: watch::Receiver<Gates>,
     /// Whether the API server is to check writes, and what came of that.
     pub fenced: watch::Sender<bool>,

@@ -154,6 +154,7 @@ fn bench_of(client: kube::Client, status: &MultiClusterStatus) -> Bench {
         tracker: flagship_payload::Tracker::new(flagship_payload::Progress::default()),
         happenings,
         payload: AbortOnDrop(tokio::spawn(std::future::pending())),
+        drain: Default::default(),
         gates: watch::channel(Gates::Open).1,
         fenced: watch::Sender::new(false),
         traffic: watch::Sender::new(None).subscribe(),

@@ -257,7 +257,10 @@ impl Session {
             wall: Timestamp::now(),
             boot: flagship_node::boot_now(),
         };
-        let picture = picture(&view);
+        let mut picture = picture(&view);
+        if let Some(member) = member {
+            member.drain.confirm(&mut picture);
+        }
         let object = self.object.borrow().clone();
         let callsign =
             view.settings.map(|settings| settings.callsign.as_str()).or(object.spec.callsign.as_deref());
