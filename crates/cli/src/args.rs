@@ -96,6 +96,13 @@ pub struct ClusterArgs {
     pub login_timeout: Option<Duration>,
 }
 
+impl ClusterArgs {
+    /// For a command on whole clusters: all namespaces, unless one is named.
+    pub(crate) fn whole(&self) -> Self {
+        Self { all_namespaces: self.namespace.is_none(), ..self.clone() }
+    }
+}
+
 /// `flagship status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {

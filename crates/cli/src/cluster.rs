@@ -20,8 +20,12 @@ use crate::liveness::lags;
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pauses in which a daemon may process a fresh edit before its status counts as stale.
 const CATCH_UP: [Duration; 2] = [Duration::from_millis(300), Duration::from_millis(900)];
-/// Objects read per cluster: far more fleets than anybody has.
-const MAX_OBJECTS: u32 = 1000;
+/// MultiClusters per request. Each may hold a payload, and the request has to finish within [`CALL_TIMEOUT`].
+const PAGE: u32 = 250;
+/// Ends a list that a faulty API server continues for ever.
+const MAX_PAGES: u32 = 400;
+/// Stands for a context in a pod, which has no kubeconfig.
+pub(crate) const IN_CLUSTER: &str = "in-cluster";
 
 /// Login programs that run at once: each may be an interpreter of 100 MiB, and a kubeconfig may have hundreds.
 const MAX_LOGINS: usize = 16;
@@ -94,20 +98,35 @@ impl Cluster {
         })
     }
 
-    /// The same; `None` where there is no such kind.
-    pub(crate) async fn objects_if_installed(&self) -> Result<Option<Vec<MultiCluster>>, ClusterError> {
+    async fn list(&self) -> Result<Option<Vec<MultiCluster>>, ClusterError> {
         let api: Api<MultiCluster> = match &self.namespace {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
             None => Api::all(self.client.clone()),
         };
-        let params = ListParams::default().limit(MAX_OBJECTS);
-        let list = async {
-            match api.list(&params).await {
-                Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-                other => other.map(|list| Some(list.items)),
+        let (mut params, mut objects) = (ListParams::default().limit(PAGE), Vec::new());
+        for _ in 0..MAX_PAGES {
+            let page = async {
+                match api.list(&params).await {
+                    Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+                    other => other.map(Some),
+                }
+            };
+            let Some(page) = self.call(page).await? else { return Ok(None) };
+            objects.extend(page.items);
+            match page.metadata.continue_.filter(|next| !next.is_empty()) {
+                Some(next) => params = params.continue_token(&next),
+                None => return Ok(Some(objects)),
             }
-        };
-        let mut objects = self.call(list).await?;
+        }
+        Err(ClusterError::new(
+            format!("{} lists more than {MAX_PAGES} pages of MultiClusters", self.server),
+            "name one namespace with -n",
+        ))
+    }
+
+    /// As [`Self::objects`]; `None` where there is no such kind.
+    pub(crate) async fn objects_if_installed(&self) -> Result<Option<Vec<MultiCluster>>, ClusterError> {
+        let mut objects = self.list().await?;
         for object in objects.iter_mut().flatten() {
             object.status.take_if(|status| *status == MultiClusterStatus::unobserved());
         }
@@ -245,7 +264,7 @@ async fn without_kubeconfig(args: &ClusterArgs, error: &KubeconfigError) -> Vec<
     let named = named(args, &[]);
     let wanted = !named.is_empty() || args.kubeconfig.is_some();
     if let Some(config) = Config::incluster().ok().filter(|_| !wanted) {
-        let context = String::from("in-cluster");
+        let context = String::from(IN_CLUSTER);
         return vec![(context.clone(), cluster(args, &context, kubectl(args, None), config).await)];
     }
     let why = flagship_k8s_client::describe(error);

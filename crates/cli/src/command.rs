@@ -1,12 +1,13 @@
 //! The tree of commands. The reference page is generated from it.
 
-use clap::{Parser, Subcommand};
+use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 
 use crate::args::{CheckArgs, ClusterArgs, CompletionArgs, FleetArgs, PkiCommand, RunArgs, StatusArgs};
 use crate::hints::Hints;
 use crate::install::args::{InstallArgs, MigrateArgs, UninstallArgs};
 use crate::operator::args::{
-    DrillArgs, ExplainArgs, ForceLeadArgs, HistoryArgs, PauseArgs, ResumeArgs, SwitchoverArgs,
+    DrainArgs, DrainedCluster, DrillArgs, ExplainArgs, ForceLeadArgs, HistoryArgs, PauseArgs, ResumeArgs,
+    SwitchoverArgs,
 };
 use crate::payload::args::PayloadCommand;
 use crate::repository::args::RepositoryCommand;
@@ -59,8 +60,8 @@ pub enum Command {
     /// Make and show the certificates of a fleet
     #[command(subcommand)]
     Pki(PkiCommand),
-    /// Tell the fleet what it cannot find out by itself, or write its repository for Flux
-    #[command(subcommand)]
+    /// `fleet`, `drain` and `undrain`
+    #[command(flatten)]
     Fleet(FleetCommand),
     /// Print a completion script
     Completion(CompletionArgs),
@@ -85,18 +86,77 @@ impl Command {
     }
 }
 
-/// `flagship fleet`.
-#[derive(Debug, Subcommand)]
+/// `flagship fleet`, `drain` and `undrain`. Callers match [`Command`] exhaustively, so new commands are added here.
+#[derive(Debug)]
+#[non_exhaustive]
 pub enum FleetCommand {
+    /// `flagship fleet admit`.
+    Admit(FleetArgs),
+    /// `flagship fleet forget`.
+    Forget(FleetArgs),
+    /// `flagship fleet force-lead`.
+    ForceLead(ForceLeadArgs),
+    /// The verbs that write files.
+    Repository(RepositoryCommand),
+    /// `flagship drain`.
+    Drain(DrainArgs),
+    /// `flagship undrain`.
+    Undrain(DrainedCluster),
+}
+
+// How a `FleetCommand` is typed.
+#[derive(Subcommand)]
+enum Syntax {
+    /// Tell the fleet what it cannot find out by itself, or write its repository for Flux
+    #[command(subcommand)]
+    Fleet(FleetSyntax),
+    /// Move every lead off a cluster, and keep them off
+    Drain(DrainArgs),
+    /// End a drain
+    Undrain(DrainedCluster),
+}
+
+#[derive(Subcommand)]
+enum FleetSyntax {
     /// Vouch for a member that lost its voter record, so that it may vote again
     Admit(FleetArgs),
     /// Say that a member will not come back, so that nobody waits for it
     Forget(FleetArgs),
     /// Have a member lead without the grants of those that cannot be asked: the last resort
     ForceLead(ForceLeadArgs),
-    /// The verbs that write files.
     #[command(flatten)]
     Repository(RepositoryCommand),
+}
+
+impl FromArgMatches for FleetCommand {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(match Syntax::from_arg_matches(matches)? {
+            Syntax::Fleet(FleetSyntax::Admit(args)) => Self::Admit(args),
+            Syntax::Fleet(FleetSyntax::Forget(args)) => Self::Forget(args),
+            Syntax::Fleet(FleetSyntax::ForceLead(args)) => Self::ForceLead(args),
+            Syntax::Fleet(FleetSyntax::Repository(command)) => Self::Repository(command),
+            Syntax::Drain(args) => Self::Drain(args),
+            Syntax::Undrain(args) => Self::Undrain(args),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
+}
+
+impl Subcommand for FleetCommand {
+    fn augment_subcommands(command: clap::Command) -> clap::Command {
+        Syntax::augment_subcommands(command)
+    }
+
+    fn augment_subcommands_for_update(command: clap::Command) -> clap::Command {
+        Syntax::augment_subcommands_for_update(command)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        Syntax::has_subcommand(name)
+    }
 }
 
 #[cfg(test)]
@@ -144,6 +204,9 @@ mod tests {
             (&["fleet", "forget", "newyork", "--reason", " "], "say why"),
             (&["fleet", "forget", "New York", "--reason", "x"], "lower-case"),
             (&["pause"], "--reason"),
+            (&["resume", "--all", "--fleet", "shop"], "cannot be used with"),
+            (&["drain"], "<CLUSTER>"),
+            (&["drain", "newyork", "--parallel", "0"], "1..=64"),
             (&["pause", "--reason", &"é".repeat(200)], "at most 256 bytes"),
             (&["switchover", "--to", "New York"], "lower-case"),
             (&["fleet", "force-lead", "--reason", "x", "--i-have-stopped", "a"], "--above-term"),

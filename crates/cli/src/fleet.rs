@@ -37,6 +37,8 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
         FleetCommand::Admit(args) => (args, ADMIT_ANNOTATION),
         FleetCommand::Forget(args) => (args, FORGET_ANNOTATION),
         FleetCommand::ForceLead(args) => return crate::operator::force::run(args).await,
+        FleetCommand::Drain(args) => return Box::pin(crate::operator::drain::run(args)).await,
+        FleetCommand::Undrain(args) => return Box::pin(crate::operator::drain::undrain::run(args)).await,
         FleetCommand::Repository(command) => return crate::repository::run(command),
     };
     let (targets, unreachable) = gather(args).await;

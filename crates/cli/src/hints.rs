@@ -7,7 +7,7 @@ use crate::args::ClusterArgs;
 
 /// Verbs that are about one fleet, and those that are about all that they find.
 const FLEET_VERBS: [&str; 6] = ["explain", "history", "switchover", "pause", "resume", "fleet"];
-const CLUSTER_VERBS: [&str; 3] = ["status", "check", "migrate"];
+const CLUSTER_VERBS: [&str; 5] = ["status", "check", "migrate", "drain", "undrain"];
 /// Programs whose name begins a command.
 const PROGRAMS: [&str; 4] = ["flagship ", "kubectl ", "helm ", "nc "];
 

@@ -3,6 +3,7 @@
 //! `run` and `witness` are only described here.
 
 mod args;
+mod bounded;
 mod check;
 mod cluster;
 mod command;

@@ -62,7 +62,15 @@ pub(crate) fn outlook<'a>(
             format!("the payload might not survive a failover: only its old pods in {leader} serve");
         return bleak(verdict, &anchor(&serving.reason));
     }
-    let Heirs { mut fit, unfit } = heirs((leader, word), status);
+    let Heirs { mut fit, mut unfit } = heirs((leader, word), status);
+    // A drained member is no candidate for the leader, but becomes one if nobody else is left.
+    let is_reserve = |name: &str| {
+        fleet.members.iter().any(|one| {
+            one.member == name && one.drained.is_some() && one.ready == Some(true) && !one.daemon_down
+        }) && found(name).is_some_and(|(spec, _)| spec.candidate != Some(false) && !spec.suspend)
+            && word.members.iter().any(|row| row.name == name && row.state == "Alive")
+    };
+    fit.extend(unfit.extract_if(.., |one| is_reserve(&one.name)).map(|one| one.name));
     if !fit.is_empty()
         && fleet
             .members
@@ -80,6 +88,9 @@ pub(crate) fn outlook<'a>(
         }
     }
     let (what, remedy) = match (fit.first(), lacking_voters(leader, word)) {
+        (Some(best), None) if is_reserve(best) => {
+            (format!("{best} would take over, although it is drained"), None)
+        }
         (Some(best), None) => (format!("{best} would take over"), None),
         (None, _) if unfit.is_empty() => (
             "nobody would take over: it knows no other member that may lead".into(),

@@ -1,6 +1,7 @@
 //! The payload's workloads as the API server has them now, to cross-check a status that may be stale or incomplete.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use flagship_k8s_api::{
     MIN_AVAILABLE_ANNOTATION, MULTICLUSTER_LABEL, MultiCluster, ObjectState, owner_label,
@@ -20,6 +21,8 @@ const KINDS: [(&str, &str, &str); 3] = [
 ];
 /// Members read concurrently, and workloads of each: far below an API server's default request limit.
 const CONCURRENCY: usize = 8;
+/// Shorter than the timeout of a request, so one that timed out does not count as progress.
+const STALLED: Duration = CALL_TIMEOUT.saturating_sub(Duration::from_millis(100));
 
 /// What was seen of one member's workloads. Empty if they could not be read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,17 +44,17 @@ pub(crate) fn key(object: &MultiCluster) -> String {
     owner_label(&object.namespace().unwrap_or_default(), &object.name_any())
 }
 
-/// Reads the workloads of these members, for as many as the cluster answers in time.
+/// Reads the workloads of these members, unless the cluster stops answering.
 pub(crate) async fn of_all(cluster: &Cluster, objects: Vec<&MultiCluster>) -> BTreeMap<String, Workloads> {
     let mut reads = Vec::new();
     for object in objects {
         reads.push(async move { (key(object), of(cluster, object).await.unwrap_or_default()) });
     }
-    stream::iter(reads)
-        .buffer_unordered(CONCURRENCY)
-        .take_until(tokio::time::sleep(CALL_TIMEOUT))
-        .collect()
-        .await
+    let (mut reads, mut seen) = (stream::iter(reads).buffer_unordered(CONCURRENCY), BTreeMap::new());
+    while let Ok(Some((key, workloads))) = tokio::time::timeout(STALLED, reads.next()).await {
+        seen.insert(key, workloads);
+    }
+    seen
 }
 
 async fn of(cluster: &Cluster, object: &MultiCluster) -> Option<Workloads> {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flagship_pki::{CertificateReport, SecretSettings, is_issued_by, read_authorities, show};
-use flagship_types::{MemberIdentity, TlsNames};
+use flagship_types::{Callsign, MemberIdentity, TlsNames};
+use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Secret, Volume};
@@ -13,6 +14,7 @@ use kube::{Api, ResourceExt};
 
 use super::objects::Located;
 use super::report::{Finding, Topic};
+use crate::bounded::REQUESTS;
 use crate::cluster::{Cluster, ClusterError};
 use crate::hints::{anchor, quoted};
 
@@ -21,8 +23,6 @@ const CERTIFICATE: &str = TlsNames::SECRET.certificate;
 const KEY: &str = TlsNames::SECRET.key;
 /// As deep as `--tls-dir` may be: DIR, CALLSIGN, MEMBER.
 const MAX_DEPTH: usize = 3;
-/// Pairs read from one directory: far more members than a fleet in full mesh has.
-const MAX_PAIRS: usize = 64;
 
 /// One member's certificate, key and authorities.
 pub(crate) struct Material {
@@ -50,11 +50,20 @@ pub(crate) struct Place {
 impl Material {
     /// Whether one of its identities is this member's.
     pub(crate) fn is_for(&self, callsign: &str, member: &str) -> bool {
-        let leaf = self.reports.iter().find(|report| !report.is_authority);
-        let uris = leaf.map(|leaf| leaf.uris.as_slice()).unwrap_or_default();
-        uris.iter()
-            .filter_map(|uri| uri.parse::<MemberIdentity>().ok())
+        // Most URIs are of other members, and need not be parsed.
+        let uris = self.uris().iter().filter(|uri| uri.ends_with(member));
+        uris.filter_map(|uri| uri.parse::<MemberIdentity>().ok())
             .any(|identity| identity.callsign.as_str() == callsign && identity.member.as_str() == member)
+    }
+
+    /// The fleets of all its identities.
+    pub(crate) fn fleets(&self) -> impl Iterator<Item = Callsign> {
+        self.uris().iter().filter_map(|uri| Some(uri.parse::<MemberIdentity>().ok()?.callsign))
+    }
+
+    fn uris(&self) -> &[String] {
+        let leaf = self.reports.iter().find(|report| !report.is_authority);
+        leaf.map(|leaf| leaf.uris.as_slice()).unwrap_or_default()
     }
 
     fn identity(&self) -> Option<&MemberIdentity> {
@@ -130,7 +139,6 @@ fn pair_directories(root: &Path) -> Vec<PathBuf> {
         below.sort();
         level = below;
     }
-    found.truncate(MAX_PAIRS);
     found
 }
 
@@ -145,12 +153,14 @@ pub(crate) async fn from_secret(
     namespaces: &BTreeSet<&str>,
     name: &str,
 ) -> Result<Option<Material>, Finding> {
+    let mut reads = Vec::new();
     for namespace in namespaces {
         let api: Api<Secret> = Api::namespaced(cluster.client.clone(), namespace);
-        let secret = cluster
-            .call(api.get_opt(name))
-            .await
-            .map_err(|error| not_allowed(cluster, namespace, name, &error))?;
+        reads.push(async move { (namespace, cluster.call(api.get_opt(name)).await) });
+    }
+    let mut reads = stream::iter(reads).buffered(REQUESTS);
+    while let Some((namespace, secret)) = reads.next().await {
+        let secret = secret.map_err(|error| not_allowed(cluster, namespace, name, &error))?;
         if let Some(secret) = secret {
             return read_secret(cluster, namespace, name, secret).map(Some);
         }
@@ -350,7 +360,7 @@ fn authorities(materials: &[Material], objects: &[Located], pki: &Path) -> Vec<F
     let mut materials: Vec<&Material> =
         materials.iter().filter(|material| material.fleet().is_some()).collect();
     let leads = |one: &Material| leaders().any(|leader| one.is_for(leader.callsign(), &leader.name));
-    materials.sort_by_key(|one| (!leads(one), one.secret.is_none()));
+    materials.sort_by_cached_key(|one| (!leads(one), one.secret.is_none()));
     let at_hand = std::fs::read(pki.join(CA)).unwrap_or_default();
     let findings = materials.iter().enumerate().filter_map(|(at, one)| {
         let is_foreign =

@@ -1,11 +1,11 @@
 //! Whether members reach each other: by what each says of the others, and by dialling their addresses from here.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{MemberStatus, MultiClusterStatus};
 use flagship_types::{MemberIdentity, PeerAddress, Role};
-use futures::future::join_all;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
@@ -22,11 +22,16 @@ use tokio_rustls::TlsConnector;
 use super::certificates::Material;
 use super::objects::Located;
 use super::report::{Finding, Topic};
+use crate::bounded::bounded;
 
 /// As long as members themselves wait for a connection, and then some for the handshake.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(4);
 /// With TLS 1.3 a client learns that its certificate was refused only when it reads.
 const VERDICT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Addresses dialled concurrently. Unreachable ones cost a timeout per batch; each takes one of the usual 1024 descriptors.
+const ADDRESSES: usize = 512;
+/// Concurrent handshakes with addresses that answer: far below what a daemon accepts from all its peers.
+const HANDSHAKES: usize = 32;
 
 /// What each member says of every other one. What is no news is left out, and so are members that were forgotten and are
 /// not known to run all the same.
@@ -175,57 +180,93 @@ fn trace(from: &Located, to: &Located) -> String {
     }
 }
 
-/// Dials every address from here, with a certificate of the same fleet if there is one.
-pub(crate) async fn by_dialling(objects: &[Located], materials: &[Material]) -> Vec<Finding> {
-    let findings = objects.iter().filter_map(|object| {
-        let settings = object.object.located_settings().ok()?;
-        Some((object, settings.advertised?))
-    });
-    let dials = findings.map(|(object, address)| async move {
-        // Another member's certificate, so that the dialled one does not meet its own name.
-        let same_fleet = |material: &&Material| {
-            material
-                .reports
-                .iter()
-                .filter_map(|report| report.identity.as_ref())
-                .any(|id| id.callsign.as_str() == object.callsign())
-        };
-        let others = materials
-            .iter()
-            .filter(same_fleet)
-            .filter(|material| !material.is_for(object.callsign(), &object.name));
-        let material = others.chain(materials.iter().filter(same_fleet)).next();
-        dial(object, &address, material).await
-    });
-    join_all(dials).await
+/// How a dial ended.
+#[derive(Clone)]
+enum Dialled {
+    Unreached(String),
+    /// TCP works, and there is no certificate to go on with.
+    Connected,
+    /// It accepts connections and says nothing.
+    Silent,
+    Refused(String),
+    Verified,
 }
 
-async fn dial(object: &Located, address: &PeerAddress, material: Option<&Material>) -> Finding {
-    let name = &object.name;
-    let stream = match tokio::time::timeout(
-        DIAL_TIMEOUT,
-        TcpStream::connect((address.host(), address.port())),
-    )
-    .await
-    {
+/// Dials every member from here, with a certificate of the same fleet if there is one. Many fleets share an address: if
+/// it does not answer for the first, it is not dialled for the others.
+pub(crate) async fn by_dialling(objects: &[Located], materials: &[Material]) -> Vec<Finding> {
+    let mut by_fleet: BTreeMap<String, Vec<&Material>> = BTreeMap::new();
+    for material in materials {
+        material.fleets().for_each(|fleet| by_fleet.entry(fleet.as_str().into()).or_default().push(material));
+    }
+    let (mut members, mut first_at) = (Vec::new(), BTreeMap::new());
+    for object in objects {
+        let Some(address) = object.object.located_settings().ok().and_then(|settings| settings.advertised)
+        else {
+            continue;
+        };
+        // Another member's certificate, so that the dialled one does not meet its own name.
+        let fleet = by_fleet.get(object.callsign()).into_iter().flatten().copied();
+        let material = fleet.min_by_key(|material| material.is_for(object.callsign(), &object.name));
+        first_at.entry(address.to_string()).or_insert(members.len());
+        members.push((object, address, material));
+    }
+    let mut probes = Vec::new();
+    for at in first_at.values() {
+        let (object, address, material) = &members[*at];
+        probes.push(async move { (*at, dial(object, address, *material).await) });
+    }
+    let probes: BTreeMap<usize, Dialled> = bounded(ADDRESSES, probes).await.into_iter().collect();
+    let mut dials = Vec::new();
+    for (at, (object, address, material)) in members.iter().enumerate() {
+        let first = first_at[&address.to_string()];
+        let probe = &probes[&first];
+        dials.push(async move {
+            let dialled = match probe {
+                known if at == first || matches!(known, Dialled::Unreached(_)) => known.clone(),
+                _ if material.is_none() => Dialled::Connected,
+                Dialled::Silent => Dialled::Silent,
+                _ => dial(object, address, *material).await,
+            };
+            finding(object, address, dialled)
+        });
+    }
+    bounded(HANDSHAKES, dials).await
+}
+
+async fn dial(object: &Located, address: &PeerAddress, material: Option<&Material>) -> Dialled {
+    let connect = TcpStream::connect((address.host(), address.port()));
+    let stream = match tokio::time::timeout(DIAL_TIMEOUT, connect).await {
         Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return not_from_here(name, address, &error.to_string()),
-        Err(_) => return not_from_here(name, address, "no answer"),
+        Ok(Err(error)) => return Dialled::Unreached(error.to_string()),
+        Err(_) => return Dialled::Unreached("no answer".into()),
     };
-    let Some(material) = material else {
-        let message =
-            format!("{name}: {address} answers from here (TCP only, there is no certificate to go on with)");
-        return Finding::warn(Topic::Links, message, "give certificates with --tls-dir DIR");
-    };
-    let refused = |why: String| {
+    let Some(material) = material else { return Dialled::Connected };
+    match tokio::time::timeout(DIAL_TIMEOUT, Box::pin(handshake(stream, object, material))).await {
+        Err(_) => Dialled::Silent,
+        Ok(Err(why)) => Dialled::Refused(why),
+        Ok(Ok(())) => Dialled::Verified,
+    }
+}
+
+fn finding(object: &Located, address: &PeerAddress, dialled: Dialled) -> Finding {
+    let name = &object.name;
+    let refused = |why: &str| {
         let message = format!("{name}: {address} answers from here, but TLS fails: {why}");
         let hint = format!("the other side says why in: {} describe mc {name}", object.kubectl());
         Finding::fail(Topic::Links, message, hint)
     };
-    match tokio::time::timeout(DIAL_TIMEOUT, handshake(stream, object, material)).await {
-        Err(_) => refused("no handshake in time".into()),
-        Ok(Err(why)) => refused(why),
-        Ok(Ok(())) => Finding::ok(
+    match dialled {
+        Dialled::Unreached(why) => not_from_here(name, address, &why),
+        Dialled::Connected => {
+            let message = format!(
+                "{name}: {address} answers from here (TCP only, there is no certificate to go on with)"
+            );
+            Finding::warn(Topic::Links, message, "give certificates with --tls-dir DIR")
+        }
+        Dialled::Silent => refused("no handshake in time"),
+        Dialled::Refused(why) => refused(&why),
+        Dialled::Verified => Finding::ok(
             Topic::Links,
             format!("{name}: {address} answers from here as {name}, over mutual TLS"),
         ),

@@ -1,5 +1,6 @@
 //! `flagship check`: would a failover succeed? Reads and asks, and changes nothing.
 
+mod cache;
 mod certificates;
 mod clocks;
 mod failover;
@@ -13,11 +14,12 @@ mod tests;
 mod tracking;
 mod voters;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 
 use crate::args::{CheckArgs, CheckOutput};
+use crate::bounded::{REQUESTS, bounded};
 use crate::cluster::{Cluster, ClusterError, Member, connect};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
@@ -50,7 +52,9 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
             Err(error) => findings.push(unreachable(&context, error)),
         }
     }
-    let found = join_all(clusters.iter().map(async |cluster| (cluster, read(cluster).await))).await;
+    let cached: Vec<Cluster> = clusters.iter().map(cache::cached).collect();
+    let reads = clusters.iter().zip(&cached).map(async |(live, cached)| (cached, read(live, cached).await));
+    let found = join_all(reads).await;
     let mut objects = Vec::new();
     let mut reachable = Vec::new();
     for (cluster, result) in found {
@@ -75,15 +79,20 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     findings.extend(objects::check(&objects));
     findings.extend(objects.iter().filter_map(tracking::check));
     findings.extend(voters::check(&objects));
-    findings.extend(certificates_and_links(args, &reachable, &objects).await);
+    // First, as it measures a round trip.
     findings.extend(measure_clocks(&reachable).await);
     let rights = reachable.iter().map(|cluster| {
         let own: Vec<&Located> = objects.iter().filter(|object| object.context == cluster.context).collect();
         async move { rights::check(cluster, &own, &args.service_account).await }
     });
-    findings.extend(join_all(rights).await.into_iter().flatten());
+    // Concurrently, so the wait for unreachable addresses adds no time.
+    let (links, rights, preflights) = tokio::join!(
+        Box::pin(certificates_and_links(args, &reachable, &objects)),
+        join_all(rights),
+        Box::pin(preflight::check(&reachable, &objects, &args.service_account)),
+    );
+    findings.extend(links.into_iter().chain(rights.into_iter().flatten()).chain(preflights));
     let hints = Hints::new(&args.clusters);
-    findings.extend(preflight::check(&reachable, &objects, &args.service_account).await);
     findings.extend(failover::check(&objects, &hints));
     findings.into_iter().map(|finding| finding.completed(&hints)).collect()
 }
@@ -92,25 +101,29 @@ fn unreachable(context: &str, error: ClusterError) -> Finding {
     Finding::fail(Topic::Clusters, format!("{context}: {}", error.what), error.next)
 }
 
-async fn read(cluster: &Cluster) -> Result<Vec<Located>, ClusterError> {
-    let members = cluster.members().await?;
+/// `live` is not cached: whether a daemon runs shows only in a second read.
+async fn read(live: &Cluster, cluster: &Cluster) -> Result<Vec<Located>, ClusterError> {
+    let members = live.members().await?;
     let seen = workloads::of_all(cluster, members.iter().map(|one| &one.object).collect()).await;
-    Ok(join_all(members.into_iter().map(async |Member { object, lease }| {
-        let name = object.metadata.name.clone().unwrap_or_default();
-        let namespace = object.metadata.namespace.clone().unwrap_or_default();
-        let payload = manifests::of(cluster, &namespace, &object.spec).await;
-        Located {
-            context: cluster.context.clone(),
-            name,
-            namespace,
-            workloads: seen.get(&workloads::key(&object)).cloned().unwrap_or_default(),
-            object,
-            payload,
-            renewal: lease.renewal,
-            lease_namespace: lease.namespace,
-            cluster: cluster.kubectl.clone(),
-        }
-    }))
+    Ok(bounded(
+        REQUESTS,
+        members.into_iter().map(async |Member { object, lease }| {
+            let name = object.metadata.name.clone().unwrap_or_default();
+            let namespace = object.metadata.namespace.clone().unwrap_or_default();
+            let payload = manifests::of(cluster, &namespace, &object.spec).await;
+            Located {
+                context: cluster.context.clone(),
+                name,
+                namespace,
+                workloads: seen.get(&workloads::key(&object)).cloned().unwrap_or_default(),
+                object,
+                payload,
+                renewal: lease.renewal,
+                lease_namespace: lease.namespace,
+                cluster: cluster.kubectl.clone(),
+            }
+        }),
+    )
     .await)
 }
 
@@ -123,26 +136,19 @@ async fn certificates_and_links(
         Some(dir) => certificates::from_directory(dir),
         None => (Vec::new(), Vec::new()),
     };
-    let daemon = args.service_account.split(':').next().unwrap_or_default();
     // With a directory given, Secrets add to it but need not be there.
     let mut could_ask = true;
     let mut without_secret = BTreeSet::new();
-    for cluster in clusters {
-        if certificates::needs_no_secret(cluster, &args.service_account).await {
+    let secrets = join_all(clusters.iter().map(|cluster| secrets(args, cluster, objects))).await;
+    for (cluster, secrets) in clusters.iter().zip(secrets) {
+        let Some(secrets) = secrets else {
             let message = format!("{}: the daemon's certificates come from no Secret", cluster.context);
             findings.push(Finding::ok(Topic::Certificates, message));
             without_secret.insert(&cluster.context);
             continue;
-        }
-        let own = objects.iter().filter(|object| object.context == cluster.context);
-        let namespaces: BTreeSet<&str> =
-            own.clone().map(|object| object.namespace.as_str()).chain([daemon]).collect();
-        // A member's name has the form of any object's, and not every callsign makes one.
-        let further = own
-            .map(|object| format!("{}-{}", args.secret, object.callsign()))
-            .filter(|name| flagship_types::MemberName::new(name).is_ok());
-        for name in further.chain([args.secret.clone()]).collect::<BTreeSet<_>>() {
-            match certificates::from_secret(cluster, &namespaces, &name).await {
+        };
+        for secret in secrets {
+            match secret {
                 Ok(material) => materials.extend(material),
                 Err(finding) => {
                     could_ask = false;
@@ -158,6 +164,29 @@ async fn certificates_and_links(
     findings.extend(links::by_status(objects));
     findings.extend(links::by_dialling(objects, &materials).await);
     findings
+}
+
+/// The Secrets that may hold the certificates of a cluster's members; `None` if its daemon mounts none.
+async fn secrets(
+    args: &CheckArgs,
+    cluster: &Cluster,
+    objects: &[Located],
+) -> Option<Vec<Result<Option<certificates::Material>, Finding>>> {
+    if certificates::needs_no_secret(cluster, &args.service_account).await {
+        return None;
+    }
+    let daemon = args.service_account.split(':').next().unwrap_or_default();
+    let mut places = BTreeMap::from([(args.secret.clone(), BTreeSet::from([daemon]))]);
+    for object in objects.iter().filter(|object| object.context == cluster.context) {
+        // A member's name has the form of any object's, and not every callsign makes one.
+        let own = Some(format!("{}-{}", args.secret, object.callsign()))
+            .filter(|name| flagship_types::MemberName::new(name).is_ok());
+        for name in own.into_iter().chain([args.secret.clone()]) {
+            places.entry(name).or_default().extend([daemon, &object.namespace]);
+        }
+    }
+    let reads = places.iter().map(|(name, namespaces)| certificates::from_secret(cluster, namespaces, name));
+    Some(bounded(REQUESTS, reads).await)
 }
 
 async fn measure_clocks(clusters: &[&Cluster]) -> Vec<Finding> {

@@ -15,17 +15,25 @@ use kube::ResourceExt as _;
 use super::objects::Located;
 use super::report::{Finding, Topic};
 use super::rights::may_retain_volumes;
+use crate::bounded::bounded;
 use crate::cluster::Cluster;
 use crate::hints::as_text;
 use crate::manifests;
 
+/// Members checked concurrently in one cluster. Each sends several requests at a time.
+const MEMBERS: usize = 8;
+
 pub(super) async fn check(clusters: &[&Cluster], objects: &[Located], daemon: &str) -> Vec<Finding> {
-    let members = objects
-        .iter()
-        .filter_map(|one| Some((one, *clusters.iter().find(|cluster| cluster.context == one.context)?)));
-    let results =
-        join_all(members.map(async |(one, cluster)| (one, Box::pin(obstacles(cluster, one, daemon)).await)))
-            .await;
+    let per_cluster = clusters.iter().map(async |cluster| {
+        // Shared, so the served kinds are discovered once.
+        let payloads = &flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
+        let mut checks = Vec::new();
+        for one in objects.iter().filter(|one| one.context == cluster.context) {
+            checks.push(async move { (one, Box::pin(obstacles(cluster, payloads, one, daemon)).await) });
+        }
+        bounded(MEMBERS, checks).await
+    });
+    let results: Vec<_> = join_all(per_cluster).await.into_iter().flatten().collect();
     let has_successor = |callsign: &str| {
         let mut standbys = results.iter().filter(|(one, _)| one.callsign() == callsign && is_successor(one));
         standbys.any(|(_, found)| found.iter().flatten().all(|obstacle| obstacle.severity < Severity::Fatal))
@@ -69,13 +77,17 @@ fn is_unreported_reference(obstacle: &Obstacle, status: &MultiClusterStatus) -> 
     obstacle.is_unresolved_reference() && (obstacle.severity > Severity::Warning || !is_reported())
 }
 
-async fn obstacles(context: &Cluster, one: &Located, daemon: &str) -> Result<Vec<Obstacle>, ApiError> {
+async fn obstacles(
+    context: &Cluster,
+    cluster: &flagship_payload::Cluster,
+    one: &Located,
+    daemon: &str,
+) -> Result<Vec<Obstacle>, ApiError> {
     let (spec, mut found) = (&one.object.spec, Vec::new());
     // Only the daemon can reach a remote cluster.
     let Some(status) = one.object.status.as_ref().filter(|_| spec.apply.kube_config.is_none()) else {
         return Ok(found);
     };
-    let cluster = flagship_payload::Cluster::new(context.client.clone(), CALL_TIMEOUT, Arc::new(()));
     let owner = Owner { namespace: one.namespace.clone(), name: one.name.clone() };
     if !status.inventory.is_empty() {
         let inventory = Inventory::from_status(&status.inventory);
@@ -86,7 +98,7 @@ async fn obstacles(context: &Cluster, one: &Located, daemon: &str) -> Result<Vec
         }
     }
     // Other checks report a payload that is invalid or refused.
-    if let Some(plan) = manifests::plan(&cluster, &owner, spec).await {
+    if let Some(plan) = manifests::plan(cluster, &owner, spec).await {
         found.extend(cluster.unmanaged_workloads(&plan).await?);
         found.extend(cluster.paused_with_pods(&plan).await?);
         if is_successor(one) {

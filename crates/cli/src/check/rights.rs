@@ -1,10 +1,9 @@
 //! Whether the daemon's service account may do what flagship and the payload need, asked of the API server itself.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::HookPoint;
 use flagship_payload::Manifest;
-use futures::future::join_all;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec};
 use kube::Api;
 use kube::api::PostParams;
@@ -13,15 +12,18 @@ use kube::discovery::{ApiResource, Scope, pinned_kind};
 
 use super::objects::Located;
 use super::report::{Finding, Topic};
+use crate::bounded::{REQUESTS, bounded};
 use crate::cluster::{Cluster, ClusterError};
 
 /// What applying, watching and deleting an object needs.
 const PAYLOAD_VERBS: [&str; 6] = ["get", "list", "watch", "create", "patch", "delete"];
 /// What serving an object needs.
 const OWN_VERBS: [&str; 4] = ["get", "list", "watch", "patch"];
+/// Access reviews in flight: they are many, and the API server answers them from memory.
+const REVIEWS: usize = 2 * REQUESTS;
 
 /// One question: may the daemon do these things with this resource there?
-#[derive(Default)]
+#[derive(Default, Clone)]
 struct Question {
     group: String,
     resource: String,
@@ -32,7 +34,14 @@ struct Question {
     account: Option<String>,
 }
 
+/// An account, a resource and a verb.
+type Permission = (String, String, &'static str);
+
 impl Question {
+    fn permission(&self, daemon: &str, verb: &'static str) -> Permission {
+        (self.account.as_deref().unwrap_or(daemon).into(), self.name(), verb)
+    }
+
     fn name(&self) -> String {
         let group = if self.group.is_empty() { String::new() } else { format!(".{}", self.group) };
         let sub = self.subresource.map(|sub| format!("/{sub}")).unwrap_or_default();
@@ -121,8 +130,29 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
             }
         }
     }
-    findings.extend(join_all(questions.iter().map(|question| ask(cluster, account, question))).await);
+    let everywhere = granted_everywhere(cluster, account, &questions).await;
+    let answers = questions.iter().map(|question| ask(cluster, account, question, &everywhere));
+    findings.extend(bounded(REVIEWS, answers).await);
     findings
+}
+
+/// The permissions that several namespaces need and that are granted cluster-wide: one review answers for all of them.
+async fn granted_everywhere(cluster: &Cluster, daemon: &str, questions: &[Question]) -> BTreeSet<Permission> {
+    let mut needed: BTreeMap<Permission, (&Question, usize)> = BTreeMap::new();
+    for question in questions {
+        for verb in question.verbs {
+            needed.entry(question.permission(daemon, verb)).or_insert((question, 0)).1 += 1;
+        }
+    }
+    let mut reviews = Vec::new();
+    for (permission, (question, _)) in needed.into_iter().filter(|(_, (_, times))| *times > 1) {
+        let question = Question { namespace: String::new(), ..question.clone() };
+        reviews.push(async move {
+            let user = format!("system:serviceaccount:{}", permission.0);
+            allowed(cluster, &user, &question, permission.2).await.unwrap_or(false).then_some(permission)
+        });
+    }
+    bounded(REVIEWS, reviews).await.into_iter().flatten().collect()
 }
 
 /// Where the daemon keeps the Leases of its members: where one was found, else in its own namespace, as
@@ -260,11 +290,19 @@ async fn resource(
     cluster.call(found).await
 }
 
-async fn ask(cluster: &Cluster, daemon: &str, question: &Question) -> Finding {
+async fn ask(
+    cluster: &Cluster,
+    daemon: &str,
+    question: &Question,
+    everywhere: &BTreeSet<Permission>,
+) -> Finding {
     let account = question.account.as_deref().unwrap_or(daemon);
     let user = format!("system:serviceaccount:{account}");
     let mut denied = Vec::new();
     for verb in question.verbs {
+        if everywhere.contains(&question.permission(daemon, verb)) {
+            continue;
+        }
         match allowed(cluster, &user, question, verb).await {
             Ok(true) => {}
             Ok(false) => denied.push(*verb),

@@ -6,6 +6,7 @@ use clap::Args;
 use flagship_types::{Callsign, MemberName};
 
 use crate::args::{CheckOutput, ClusterArgs, Output, reason};
+use crate::cluster::IN_CLUSTER;
 use crate::hints::Hints;
 
 /// Which fleet.
@@ -28,6 +29,9 @@ impl FleetChoice {
 /// `flagship pause`.
 #[derive(Debug, Args)]
 pub struct PauseArgs {
+    /// Every fleet, in all namespaces unless -n names one
+    #[arg(long, conflicts_with = "fleet")]
+    pub all: bool,
     /// Why; shown by every member for as long as the pause lasts
     #[arg(long, value_name = "TEXT", value_parser = short_reason)]
     pub reason: String,
@@ -42,6 +46,9 @@ pub struct PauseArgs {
 /// `flagship resume`.
 #[derive(Debug, Args)]
 pub struct ResumeArgs {
+    /// Every fleet, in all namespaces unless -n names one
+    #[arg(long, conflicts_with = "fleet")]
+    pub all: bool,
     /// Why; shown in Events and in the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
@@ -74,6 +81,51 @@ pub struct SwitchoverArgs {
     /// Which fleet.
     #[command(flatten)]
     pub fleet: FleetChoice,
+}
+
+/// `flagship undrain`, and the cluster of `flagship drain`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct DrainedCluster {
+    /// Context of the cluster, or in-cluster in a pod; all its namespaces, unless -n names one
+    #[arg(value_name = "CLUSTER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub cluster: String,
+    /// The other clusters.
+    #[command(flatten)]
+    pub others: ClusterArgs,
+}
+
+impl DrainedCluster {
+    /// This cluster and the others.
+    pub(crate) fn clusters(&self) -> ClusterArgs {
+        let mut clusters = self.others.whole();
+        let is_named = |list: &String| list.split(',').any(|context| context.trim() == self.cluster);
+        if self.cluster != IN_CLUSTER && !clusters.contexts.iter().any(is_named) {
+            clusters.contexts.push(self.cluster.clone());
+        }
+        clusters
+    }
+}
+
+/// `flagship drain`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct DrainArgs {
+    /// How many payloads may be moving at a time
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=64))]
+    pub parallel: u16,
+    /// Only run each fleet's preflight; nothing is drained or moved
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Why; shown by flagship status, in Events and in the history
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    pub reason: Option<String>,
+    /// How long to wait for each move
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = flagship_types::parse_duration)]
+    pub timeout: Duration,
+    /// Which cluster.
+    #[command(flatten)]
+    pub cluster: DrainedCluster,
 }
 
 /// `flagship drill`.

@@ -90,7 +90,8 @@ fn why(one: &Found, leader: Option<&Found>) -> String {
 /// Why it does not lead, though its rank is higher than the leader's.
 fn outranks(one: &Found, leader: &Found) -> Option<String> {
     let config = leader.status.configuration.as_ref()?;
-    if one.name == leader.name || one.spec.rank <= leader.spec.rank || one.spec.candidate == Some(false) {
+    let is_withdrawn = one.spec.candidate == Some(false) || one.drain.is_some();
+    if one.name == leader.name || one.spec.rank <= leader.spec.rank || is_withdrawn {
         return None;
     }
     let failures = one.status.failed_lead.as_ref().map_or(0, |failed| failed.times);
@@ -128,6 +129,7 @@ mod tests {
             cluster: cluster_at("http://127.0.0.1:1"),
             status: MultiClusterStatus { leading: true, ..MultiClusterStatus::default() },
             spec: flagship_k8s_api::MultiClusterSpec::default(),
+            drain: None,
             alive: true,
         }
     }

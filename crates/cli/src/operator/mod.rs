@@ -2,6 +2,7 @@
 //! reads the answer in its status and shows what follows. Nothing is decided here.
 
 pub(crate) mod args;
+pub(crate) mod drain;
 pub(crate) mod drill;
 mod effects;
 pub(crate) mod explain;
@@ -9,4 +10,5 @@ pub(crate) mod force;
 pub(crate) mod history;
 pub(crate) mod pause;
 mod scene;
+mod survey;
 pub(crate) mod switchover;

@@ -6,26 +6,96 @@ use flagship_k8s_api::{ConditionType, MultiClusterStatus, OrderAnswer, OrderKind
 use futures::future::join_all;
 
 use super::args::{FleetChoice, PauseArgs, ResumeArgs};
-use super::scene::{Found, POLL, Scene, order};
+use super::scene::{Found, POLL, Scene, not_found, order};
+use super::survey::{Survey, Tally};
+use crate::bounded::{REQUESTS, bounded};
 use crate::exit::{Exit, Stop};
-use crate::out::print;
+use crate::hints::as_text;
+use crate::out::{captured, print};
+use crate::style::counted;
 
 pub(crate) async fn pause(args: &PauseArgs) -> Result<Exit, Stop> {
-    let scene = look(&args.fleet).await?;
+    if !args.all {
+        return pause_one(&look(&args.fleet).await?, args).await;
+    }
+    let survey = survey(&args.fleet).await?;
+    let work = survey.scenes.iter().map(|scene| async move {
+        match (&scene.view.pause, scene.leader()) {
+            // Its reason may be somebody else's.
+            (Some(pause), leader) => {
+                print(&format!("already paused ({})\n", as_text(&pause.reason)))?;
+                let Ok(leader) = leader else { return Ok(Exit::Success) };
+                stored(scene, &leader.name, true, args.timeout).await
+            }
+            (None, _) => pause_one(scene, args).await,
+        }
+    });
+    for_all(&survey, work.collect(), "paused").await
+}
+
+pub(crate) async fn resume(args: &ResumeArgs) -> Result<Exit, Stop> {
+    if !args.all {
+        return resume_one(&look(&args.fleet).await?, args).await;
+    }
+    let survey = survey(&args.fleet).await?;
+    let work = survey.scenes.iter().map(|scene| async move {
+        match scene.view.pause {
+            Some(_) => resume_one(scene, args).await,
+            None => print("not paused\n").map(|()| Exit::Success),
+        }
+    });
+    for_all(&survey, work.collect(), "resumed").await
+}
+
+async fn survey(choice: &FleetChoice) -> Result<Survey, Stop> {
+    let mut survey = Survey::of(&choice.clusters.whole()).await;
+    // Objects without a callsign are no fleet.
+    survey.scenes.retain(|scene| !scene.view.callsign.is_empty());
+    if survey.scenes.is_empty() { Err(not_found(None, &survey.unreachable)) } else { Ok(survey) }
+}
+
+/// Runs the work of each fleet in `survey` and prints a line for it. One that fails does not stop the others.
+async fn for_all(
+    survey: &Survey,
+    work: Vec<impl Future<Output = Result<Exit, Stop>>>,
+    done: &str,
+) -> Result<Exit, Stop> {
+    let mut reporting = Vec::new();
+    for (scene, work) in survey.scenes.iter().zip(work) {
+        reporting.push(async move {
+            let (result, printed) = captured(work).await;
+            let printed = printed.trim_end().replace('\n', "; ");
+            match result {
+                Ok(Exit::Success) => scene.say(&format!("{}: {printed}", scene.view.callsign)),
+                Ok(_) => Err(Stop::failure(printed)),
+                Err(stop) => Err(stop),
+            }
+        });
+    }
+    let mut tally = Tally::default();
+    for (scene, result) in survey.scenes.iter().zip(bounded(REQUESTS, reporting).await) {
+        if let Err(stop) = result {
+            tally.fail(scene, &stop.message);
+        }
+    }
+    let all = format!("{} {done}", counted(survey.scenes.len(), "fleet"));
+    tally.finish(survey, &all, &format!("Not every fleet is {done}"))
+}
+
+async fn pause_one(scene: &Scene, args: &PauseArgs) -> Result<Exit, Stop> {
     let leader = scene.leader()?;
     leader.command(OrderKind::Pause, &order(&args.reason)).await?;
     let (leader, callsign) = (&leader.name, &scene.view.callsign);
     print(&format!("{leader}, who leads, has paused fleet {callsign}: {}\n", args.reason))?;
-    stored(&scene, leader, true, args.timeout).await
+    stored(scene, leader, true, args.timeout).await
 }
 
-pub(crate) async fn resume(args: &ResumeArgs) -> Result<Exit, Stop> {
-    let scene = look(&args.fleet).await?;
+async fn resume_one(scene: &Scene, args: &ResumeArgs) -> Result<Exit, Stop> {
     let (callsign, reason) = (&scene.view.callsign, args.reason.as_deref().unwrap_or_default());
     if let Ok(leader) = scene.leader() {
         leader.command(OrderKind::Resume, &order(reason)).await?;
         print(&format!("{}, who leads, has resumed fleet {callsign}\n", leader.name))?;
-        return stored(&scene, &leader.name, false, args.timeout).await;
+        return stored(scene, &leader.name, false, args.timeout).await;
     }
     // Nobody that can be asked leads: each member knows itself whether anybody else does.
     let alive: Vec<&Found> = scene.found.iter().filter(|one| one.alive).collect();
@@ -51,9 +121,9 @@ pub(crate) async fn resume(args: &ResumeArgs) -> Result<Exit, Stop> {
     }
     print(&format!("nobody leads fleet {callsign}: {} may take the lead now\n", accepted.join(", ")))?;
     let until = Instant::now() + args.timeout;
-    let leader = wait_for_leader(&scene, &accepted, until).await?;
+    let leader = wait_for_leader(scene, &accepted, until).await?;
     print(&format!("{leader} leads\n"))?;
-    stored(&scene, &leader, false, until.saturating_duration_since(Instant::now())).await
+    stored(scene, &leader, false, until.saturating_duration_since(Instant::now())).await
 }
 
 fn is_accepted(answer: &Result<OrderAnswer, Stop>) -> bool {

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use flagship_k8s_api::{
-    FIELD_MANAGER, MultiCluster, MultiClusterStatus, OperatorOrder, OrderAnswer, OrderKind,
+    BY_RANK_ANNOTATION, Command, Drain, FIELD_MANAGER, MultiCluster, MultiClusterStatus, OperatorOrder,
+    OrderAnswer, OrderKind,
 };
 use flagship_types::Callsign;
 use jiff::Timestamp;
@@ -11,13 +12,13 @@ use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
+use super::survey::Survey;
 use crate::args::ClusterArgs;
-use crate::cluster::{Cluster, ClusterError, Connection, connect};
+use crate::cluster::{Cluster, ClusterError};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
-use crate::status::ask;
-use crate::status::view::{FleetView, StatusView};
+use crate::status::view::FleetView;
 use crate::style::{INDENT, Style, wrap};
 
 /// How often a member's status is read while something is waited for.
@@ -31,6 +32,8 @@ pub(super) struct Found {
     pub(super) cluster: Cluster,
     pub(super) status: MultiClusterStatus,
     pub(super) spec: flagship_k8s_api::MultiClusterSpec,
+    /// Set if it is drained.
+    pub(super) drain: Option<Drain>,
     /// Its daemon runs, as far as can be told.
     pub(super) alive: bool,
 }
@@ -46,21 +49,9 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) async fn look(args: &ClusterArgs, fleet: Option<&Callsign>) -> Result<Self, Stop> {
-        let connections = connect(args).await;
-        let answers = ask(&connections).await;
-        let StatusView { fleets, unreachable, .. } = StatusView::new(&answers, Timestamp::now());
-        let unreachable: Vec<_> = unreachable.into_iter().map(|one| (one.context, one.reason)).collect();
-        let view = choose(fleets, fleet, &unreachable)?;
-        let mut found = Vec::new();
-        for answer in &answers {
-            let Some(cluster) = cluster_of(&connections, &answer.context) else { continue };
-            for (object, _) in answer.objects.iter().flatten() {
-                if object.spec.callsign.as_deref().unwrap_or_default() == view.callsign {
-                    found.push(located(object, cluster, &view));
-                }
-            }
-        }
-        Ok(Self { view, found, unreachable, hints: Hints::new(args).of_fleet(fleet.map(Callsign::as_str)) })
+        let Survey { scenes, unreachable, .. } = Survey::of(args).await;
+        let hints = Hints::new(args).of_fleet(fleet.map(Callsign::as_str));
+        Ok(Self { hints, ..choose(scenes, fleet, &unreachable)? })
     }
 
     /// Prints a paragraph, as wide as the terminal and with commands that can be pasted.
@@ -107,53 +98,54 @@ impl Scene {
     }
 }
 
-fn cluster_of<'a>(connections: &'a [Connection], context: &str) -> Option<&'a Cluster> {
-    connections.iter().find(|(name, _)| name == context).and_then(|(_, cluster)| cluster.as_ref().ok())
-}
-
-fn located(object: &MultiCluster, cluster: &Cluster, view: &FleetView) -> Found {
-    let name = object.metadata.name.clone().unwrap_or_default();
-    let is_it = |context: &Option<String>| context.as_deref() == Some(cluster.context.as_str());
-    let row = view.members.iter().find(|row| row.member == name && is_it(&row.context));
-    Found {
-        namespace: object.metadata.namespace.clone().unwrap_or_default(),
-        cluster: cluster.clone(),
-        alive: object.status.is_some() && row.is_some_and(|row| !row.daemon_down),
-        status: object.status.clone().unwrap_or_default(),
-        spec: object.spec.clone(),
-        name,
-    }
-}
-
 fn choose(
-    mut fleets: Vec<FleetView>,
+    mut fleets: Vec<Scene>,
     wanted: Option<&Callsign>,
     unreachable: &[(String, String)],
-) -> Result<FleetView, Stop> {
+) -> Result<Scene, Stop> {
     if let Some(wanted) = wanted {
-        fleets.retain(|fleet| fleet.callsign == wanted.as_str());
+        fleets.retain(|fleet| fleet.view.callsign == wanted.as_str());
     }
     if fleets.len() > 1 {
-        let names: Vec<_> = fleets.iter().map(|fleet| fleet.callsign.as_str()).collect();
+        let names: Vec<_> = fleets.iter().map(|fleet| fleet.view.callsign.as_str()).collect();
         let message =
             format!("the clusters hold several fleets: name one with --fleet: {}", names.join(", "));
         return Err(Stop::new(Exit::Usage, message));
     }
-    fleets.pop().ok_or_else(|| {
-        let mut message = match wanted {
-            Some(wanted) => format!("no MultiCluster of fleet {wanted} was found"),
-            None => "no MultiCluster was found".to_owned(),
-        };
-        message.push_str(" in these contexts and namespaces (--context, -A). To look everywhere: flagship status --discover");
-        for (context, reason) in unreachable {
-            message = format!("{message}\n{context}: {reason}");
-        }
-        let exit = if unreachable.is_empty() { Exit::NotFound } else { Exit::Unreachable };
-        Stop::new(exit, message)
-    })
+    fleets.pop().ok_or_else(|| not_found(wanted, unreachable))
+}
+
+pub(super) fn not_found(wanted: Option<&Callsign>, unreachable: &[(String, String)]) -> Stop {
+    let mut message = match wanted {
+        Some(wanted) => format!("no MultiCluster of fleet {wanted} was found"),
+        None => "no MultiCluster was found".to_owned(),
+    };
+    message.push_str(
+        " in these contexts and namespaces (--context, -A). To look everywhere: flagship status --discover",
+    );
+    for (context, reason) in unreachable {
+        message = format!("{message}\n{context}: {reason}");
+    }
+    let exit = if unreachable.is_empty() { Exit::NotFound } else { Exit::Unreachable };
+    Stop::new(exit, message)
 }
 
 impl Found {
+    pub(super) fn new(object: &MultiCluster, cluster: &Cluster, view: &FleetView) -> Self {
+        let name = object.metadata.name.clone().unwrap_or_default();
+        let is_it = |context: &Option<String>| context.as_deref() == Some(cluster.context.as_str());
+        let row = view.members.iter().find(|row| row.member == name && is_it(&row.context));
+        Self {
+            namespace: object.metadata.namespace.clone().unwrap_or_default(),
+            cluster: cluster.clone(),
+            alive: object.status.is_some() && row.is_some_and(|row| !row.daemon_down),
+            status: object.status.clone().unwrap_or_default(),
+            spec: object.spec.clone(),
+            drain: Drain::of(object),
+            name,
+        }
+    }
+
     fn api(&self) -> Api<MultiCluster> {
         Api::namespaced(self.cluster.client.clone(), &self.namespace)
     }
@@ -178,6 +170,39 @@ impl Found {
         written
             .map(drop)
             .map_err(|error| Stop::new(Exit::Unreachable, format!("{}: {error}", self.cluster.context)))
+    }
+
+    /// The value of the annotation with which rank decides again (E91).
+    pub(super) fn by_rank(&self, reason: &str) -> String {
+        Command { member: self.name.clone(), reason: reason.into() }.to_value()
+    }
+
+    /// Lets a member that gave the lead away by a switchover ask for it again.
+    pub(super) async fn let_rank_decide(&self, reason: &str) -> Result<(), Stop> {
+        self.annotate(json!({ BY_RANK_ANNOTATION: self.by_rank(reason) })).await
+    }
+
+    /// Ends the pin that a switchover put on this member's lead, if it has one.
+    pub(super) async fn unpin(&self, reason: &str) -> Result<(), Stop> {
+        let is_pinned = async || self.read().await.map_or(true, |status| status.chosen);
+        if !is_pinned().await {
+            return Ok(());
+        }
+        self.let_rank_decide(reason).await?;
+        let since = Instant::now();
+        while is_pinned().await {
+            if since.elapsed() >= ANSWER_TIMEOUT {
+                // Left there, it would undo a later switchover once a daemon understands it.
+                self.annotate(json!({ BY_RANK_ANNOTATION: null })).await?;
+                return Err(Stop::failure(format!(
+                    "{} still holds the lead against a higher rank. If its daemon is older than this command, an \
+                     edit of any member's rank ends that",
+                    self.name
+                )));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(())
     }
 
     /// Gives an order and waits for the answer.

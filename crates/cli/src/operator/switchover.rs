@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use flagship_k8s_api::{ConditionType, HistoryEntry, MultiClusterStatus, OrderAnswer, OrderKind, conditions};
-use flagship_types::format_duration;
+use flagship_types::{MemberName, format_duration};
 
 use super::args::SwitchoverArgs;
 use super::scene::{Found, POLL, Scene, order};
@@ -22,7 +22,7 @@ pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
     let began = Instant::now();
     let answer = leader.command(OrderKind::Switchover, &order).await.map_err(|refused| {
         // The leader knows who is not fit, and each of them why.
-        let unfit = unfit(&scene, leader, args, &refused.message);
+        let unfit = unfit(&scene, leader, args.to.as_ref(), &refused.message);
         let lines = [refused.message].into_iter().chain(unfit);
         Stop { message: lines.collect::<Vec<_>>().join("\n"), exit: refused.exit }
     })?;
@@ -51,18 +51,18 @@ pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
 
 /// Prints the preflight's warnings.
 pub(super) fn print_warnings(answer: &OrderAnswer) -> Result<(), Stop> {
-    answer
-        .message
-        .split(OrderAnswer::WARNING)
-        .skip(1)
-        .try_for_each(|warning| print(&format!("Warning: {}\n", as_text(warning))))
+    warnings(answer).try_for_each(|warning| print(&format!("{warning}\n")))
+}
+
+pub(super) fn warnings(answer: &OrderAnswer) -> impl Iterator<Item = String> {
+    answer.message.split(OrderAnswer::WARNING).skip(1).map(|warning| format!("Warning: {}", as_text(warning)))
 }
 
 /// Why the member that was named cannot lead now, or any: as `explain` and `check` say it.
-fn unfit(scene: &Scene, leader: &Found, args: &SwitchoverArgs, refusal: &str) -> Vec<String> {
+pub(super) fn unfit(scene: &Scene, leader: &Found, to: Option<&MemberName>, refusal: &str) -> Vec<String> {
     let own = |name: &str| scene.find(name).map(|found| &found.status);
     let mut unfit = heirs((&leader.name, &leader.status), own).unfit;
-    unfit.retain(|heir| args.to.as_ref().is_none_or(|to| heir.name == to.as_str()));
+    unfit.retain(|heir| to.is_none_or(|to| heir.name == to.as_str()));
     // A fresh result replaces what the status says.
     unfit.retain(|heir| !refusal.contains(&format!("preflight failed in {}:", heir.name)));
     unfit.into_iter().map(|heir| heir.why).collect()

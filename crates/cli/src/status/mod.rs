@@ -1,6 +1,7 @@
 //! `flagship status`: asks all clusters at once, and shows what is known even if some do not answer.
 
 mod discover;
+mod summary;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -40,7 +41,7 @@ async fn show(args: &StatusArgs, connections: &[Connection], hints: &Hints) -> R
         return watch::run(args, connections, hints).await;
     }
     let view = StatusView::new(&ask(connections).await, Timestamp::now()).completed(hints);
-    print(&text(&view, args.output, Style::detect())?)?;
+    print(&text(&view, args, Style::detect())?)?;
     if args.fail_on_trouble {
         view.fleets.iter().flat_map(FleetView::caveats).for_each(|caveat| eprintln!("warning: {caveat}"));
     }
@@ -77,10 +78,16 @@ async fn ask_one((context, cluster): &Connection) -> Answer {
     Answer { context: context.clone(), kubectl, objects, workloads }
 }
 
-fn text(view: &StatusView, output: Output, style: Style) -> Result<String, Stop> {
+/// Whether there is a line for each fleet.
+fn is_summarized(view: &StatusView, args: &StatusArgs) -> bool {
+    args.clusters.all_namespaces && view.fleets.len() > 1
+}
+
+fn text(view: &StatusView, args: &StatusArgs, style: Style) -> Result<String, Stop> {
     let broken =
         |error: &dyn std::fmt::Display| Stop::failure(format!("the status cannot be written: {error}"));
-    match output {
+    match args.output {
+        Output::Table if is_summarized(view, args) => Ok(summary::render(view, style)),
         Output::Table => Ok(table::render(view, Timestamp::now(), false, style)),
         Output::Wide => Ok(table::render(view, Timestamp::now(), true, style)),
         Output::Json => {

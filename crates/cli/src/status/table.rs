@@ -19,14 +19,22 @@ pub(crate) fn render(view: &StatusView, now: Timestamp, wide: bool, style: Style
     let payloads = view.fleets.iter().filter_map(|fleet| {
         Some(alarm(&format!("{}: {}", fleet.callsign, fleet.payload_alarm.as_ref()?), style))
     });
-    let mut out: String = payloads.collect();
+    [payloads.collect(), unreachable(view, style), blocks.join("\n"), empty(view)].concat()
+}
+
+pub(super) fn unreachable(view: &StatusView, style: Style) -> String {
+    let mut out = String::new();
     for cluster in &view.unreachable {
         let context = format!("{}: UNREACHABLE", printable(&cluster.context));
         let reason = wrap(&cluster.reason, context.chars().count() + 2, INDENT, style.width);
         // Writing to a String does not fail.
         let _ = writeln!(out, "{}  {reason}", style.paint(Tone::Bad, &context));
     }
-    out.push_str(&blocks.join("\n"));
+    out
+}
+
+pub(super) fn empty(view: &StatusView) -> String {
+    let mut out = String::new();
     for context in &view.empty {
         let _ =
             writeln!(out, "{}: no MultiClusters here (look in all namespaces with -A)", printable(context));
@@ -50,6 +58,11 @@ fn block(fleet: &FleetView, now: Timestamp, wide: bool, style: Style) -> String 
     out.push_str(&table(style, &head, &rows, if wide { &[] } else { &SPARE }));
     for member in fleet.members.iter().filter(|member| member.payload_differs == Some(true)) {
         let note = format!("{} has a payload that differs from the leader's", printable(&member.member));
+        out.push_str(&(style.paint(Tone::Warning, &note) + "\n"));
+    }
+    for (member, drain) in fleet.members.iter().filter_map(|one| Some((&one.member, one.drained.as_ref()?))) {
+        let reason = if drain.reason.is_empty() { String::new() } else { format!(" ({})", drain.reason) };
+        let note = printable(&format!("{member} is drained{reason}: it leads only if no other member can"));
         out.push_str(&(style.paint(Tone::Warning, &note) + "\n"));
     }
     let mut said = BTreeSet::new();
@@ -174,7 +187,7 @@ fn led_last(last: &LedLastView) -> String {
 }
 
 /// Alive as far as anybody can tell: others say so, or there are no others and it takes part.
-fn is_alive(member: &MemberView) -> bool {
+pub(super) fn is_alive(member: &MemberView) -> bool {
     let takes_part = member.role.as_deref().is_some_and(|role| role != "Joining");
     !member.daemon_down && member.seen.as_ref().map_or(takes_part, |seen| seen.state == "Alive")
 }

@@ -5,7 +5,7 @@ mod payload;
 
 use std::collections::BTreeMap;
 
-use flagship_k8s_api::{MultiCluster, WorstCaseStatus};
+use flagship_k8s_api::{Drain, MultiCluster, WorstCaseStatus};
 use flagship_types::Role;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -103,15 +103,30 @@ impl FleetView {
 
     /// Whether anything that is shown needs attention.
     pub(crate) fn has_trouble(&self) -> bool {
-        let is_unwell = |member: &MemberView| {
-            member.seen.as_ref().is_some_and(|seen| seen.state != "Alive")
-                || member.conditions.iter().any(|one| !one.is_mild())
+        self.problem().is_some()
+    }
+
+    /// The worst of what needs attention.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let members = || self.members.iter().filter(|member| member.counts());
+        let absent = |member: &MemberView| {
+            let seen = member.seen.as_ref().filter(|seen| seen.state != "Alive")?;
+            Some(format!("{} is {}", member.member, seen.state))
+        };
+        let failing = |member: &MemberView| {
+            let conditions = member.conditions.iter().filter(|one| !one.is_mild());
+            let cause = conditions.min_by_key(|one| (one.kind != "Stalled", one.kind != "Joined"))?;
+            Some(format!("{} {}: {}", member.member, cause.reason, cause.message))
         };
         // Without the leader's status nobody has seen the payload serve.
-        self.leaders.is_empty()
-            || self.payload_alarm.is_some()
-            || !self.alarms.is_empty()
-            || self.members.iter().filter(|member| member.counts()).any(is_unwell)
+        let leaderless = || match &self.followed {
+            Some(leader) => format!("the cluster of the leader, {leader}, was not asked or did not answer"),
+            None => "nobody leads".into(),
+        };
+        (self.payload_alarm.as_ref().or(self.alarms.first()).cloned())
+            .or_else(|| self.leaders.is_empty().then(leaderless))
+            .or_else(|| members().find_map(absent))
+            .or_else(|| members().find_map(failing))
     }
 }
 
@@ -196,6 +211,9 @@ pub(crate) struct MemberView {
     pub(crate) may_lead: bool,
     /// An operator said that it will not come back.
     pub(crate) forgotten: bool,
+    /// Set if it leads only when no other member can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) drained: Option<Drain>,
     /// Conditions that are not fine.
     pub(crate) conditions: Vec<ConditionView>,
 }

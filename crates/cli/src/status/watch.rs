@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr};
 use tokio::sync::{mpsc, watch};
 
-use super::{Answer, StatusView, ask, ask_one, exit, text};
-use crate::args::{Output, StatusArgs};
+use super::{Answer, StatusView, ask, ask_one, exit, is_summarized, text};
+use crate::args::StatusArgs;
 use crate::cluster::Connection;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
@@ -109,7 +109,7 @@ pub(super) async fn run(args: &StatusArgs, connections: &[Connection], hints: &H
         loop {
             let view = StatusView::new(&answers.borrow(), Timestamp::now()).completed(hints);
             last = exit(&view, args);
-            screen.draw(&picture(view, args.output, screen.height())?)?;
+            screen.draw(&picture(view, args, screen.height())?)?;
             // It ends only if there is no cluster to follow.
             if tokio::time::timeout(INTERVAL, &mut following).await.is_ok() {
                 return Ok::<_, Stop>(());
@@ -144,9 +144,13 @@ async fn follow(connection: &Connection, at: usize, answers: &watch::Sender<Vec<
 }
 
 /// The text, without as many of the oldest events as keep it from fitting.
-fn picture(mut view: StatusView, output: Output, height: usize) -> Result<String, Stop> {
+fn picture(mut view: StatusView, args: &StatusArgs, height: usize) -> Result<String, Stop> {
+    // Many fleets have no room for a history, and would be rendered again for each entry.
+    if is_summarized(&view, args) && height < usize::MAX {
+        view.fleets.iter_mut().for_each(|fleet| fleet.history.clear());
+    }
     loop {
-        let text = text(&view, output, Style::detect())?;
+        let text = text(&view, args, Style::detect())?;
         match view.fleets.iter_mut().map(|fleet| &mut fleet.history).max_by_key(|history| history.len()) {
             Some(history) if text.lines().count() > height && !history.is_empty() => history.remove(0),
             _ => return Ok(text),

@@ -2,8 +2,11 @@
 
 mod commands;
 mod contexts;
+mod drain;
 mod drill;
+mod estate;
 mod install;
+mod many_fleets;
 mod operator;
 mod payload;
 mod reference;

@@ -3,6 +3,7 @@
 
 mod auditor;
 mod bad_input;
+mod drain;
 mod fencing;
 mod fitness;
 mod fleets;

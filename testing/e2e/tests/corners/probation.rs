@@ -2,22 +2,28 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, Result, ensure};
 use flagship_e2e::{World, e2e};
-use serde_json::json;
+use serde_json::{Value, json};
+
+/// A patch after which the payload passes the preflight and does not start.
+pub(crate) fn unschedulable() -> Result<Value> {
+    // Only the scheduler knows that no pod matches this affinity.
+    let term =
+        json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "absent"}}});
+    let affinity = json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+    let plans = World::two()?;
+    let payload = plans[0].object["spec"]["payload"].as_str().context("a payload")?;
+    let payload =
+        payload.replace("      containers:", &format!("      affinity: {affinity}\n      containers:"));
+    Ok(json!({"spec": {"payload": payload}}))
+}
 
 #[test]
 fn the_lead_returns_long_before_the_promote_timeout() {
     e2e("the_lead_returns_long_before_the_promote_timeout", World::two(), async |world| {
         let (newyork, sheffield) = world.settle().await?;
-        // Only the scheduler knows that no pod matches this affinity.
-        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "absent"}}});
-        let affinity = json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
-        let plans = World::two()?;
-        let payload = plans[0].object["spec"]["payload"].as_str().context("a payload")?;
-        let payload =
-            payload.replace("      containers:", &format!("      affinity: {affinity}\n      containers:"));
-        newyork.patch(&json!({"spec": {"payload": payload}})).await?;
+        newyork.patch(&unschedulable()?).await?;
         world.condition("newyork", "Ready", "True", "Standby").await?;
         let kubeconfig = world.kubeconfig().display().to_string();
         let args = [

@@ -5,14 +5,14 @@ mod report;
 
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{BY_RANK_ANNOTATION, Command, MemberNameText, MultiClusterStatus, OrderKind};
+use flagship_k8s_api::{BY_RANK_ANNOTATION, MemberNameText, MultiClusterStatus, OrderKind};
 use flagship_payload::MoveEffects;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use self::plan::Plan;
 use self::report::{Move, Report};
 use super::args::DrillArgs;
-use super::scene::{ANSWER_TIMEOUT, Found, POLL, Scene, order};
+use super::scene::{Found, POLL, Scene, order};
 use super::switchover::{follow, fresh};
 use crate::args::CheckOutput;
 use crate::exit::{Exit, Stop};
@@ -92,10 +92,6 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
 
 fn leads(status: &MultiClusterStatus) -> bool {
     status.role.as_deref() == Some("Leader") && status.stopping.is_none()
-}
-
-fn by_rank(member: &Found) -> String {
-    Command { member: member.name.clone(), reason: "drill".into() }.to_value()
 }
 
 impl Plan<'_> {
@@ -202,25 +198,10 @@ impl Plan<'_> {
 
     /// A switchover pins the lead (E91). That is undone, unless it was pinned before.
     async fn restore_rank(&self) -> Result<(), Stop> {
-        let is_pinned = async || self.home.read().await.map_or(true, |status| status.chosen);
-        if self.home.status.chosen || !is_pinned().await {
+        if self.home.status.chosen {
             return Ok(());
         }
-        self.home.annotate(serde_json::json!({ BY_RANK_ANNOTATION: by_rank(self.home) })).await?;
-        let since = Instant::now();
-        while is_pinned().await {
-            if since.elapsed() >= ANSWER_TIMEOUT {
-                // Left there, it would undo a later switchover once a daemon understands it.
-                self.home.annotate(serde_json::json!({ BY_RANK_ANNOTATION: null })).await?;
-                let home = &self.home.name;
-                return Err(Stop::failure(format!(
-                    "{home} still holds the lead against a higher rank. If its daemon is older than this command, an \
-                     edit of any member's rank ends that"
-                )));
-            }
-            tokio::time::sleep(POLL).await;
-        }
-        Ok(())
+        self.home.unpin("drill").await
     }
 
     /// Who gave the lead away by a switchover does not ask for it (E91), which matters if it has the higher rank.
@@ -228,7 +209,7 @@ impl Plan<'_> {
         if self.home.status.chosen || former.spec.rank <= self.home.spec.rank {
             return Ok(());
         }
-        former.annotate(serde_json::json!({ BY_RANK_ANNOTATION: by_rank(former) })).await
+        former.let_rank_decide("drill").await
     }
 
     /// What each member says, and what is left to type.
@@ -240,7 +221,7 @@ impl Plan<'_> {
         let Found { name, namespace, cluster, status, .. } = self.home;
         lines.push(format!("Unless {name} leads, return with: flagship switchover --to {}", quoted(name)));
         if !status.chosen {
-            let annotation = quoted(&format!("{BY_RANK_ANNOTATION}={}", by_rank(self.home)));
+            let annotation = quoted(&format!("{BY_RANK_ANNOTATION}={}", self.home.by_rank("drill")));
             let (kubectl, namespace, name) = (&cluster.kubectl, quoted(namespace), quoted(name));
             lines.push(format!(
                 "Then let rank decide again: {kubectl} annotate mc -n {namespace} {name} {annotation}"

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::{
-    ConditionType, ConfigurationStatus, MULTICLUSTER_LABEL, MemberStatus, MultiCluster, MultiClusterStatus,
-    ObjectState, conditions, owner_label,
+    ConditionType, ConfigurationStatus, Drain, MULTICLUSTER_LABEL, MemberStatus, MultiCluster,
+    MultiClusterStatus, ObjectState, conditions, owner_label,
 };
 use flagship_types::Role;
 use jiff::Timestamp;
@@ -13,7 +13,7 @@ use super::{
     Answer, ConditionView, FleetView, HistoryView, LeaderView, LedLastView, MemberView, PauseView,
     PayloadView, SeenView, StatusView, UnreachableView,
 };
-use crate::hints::as_text;
+use crate::hints::{as_text, quoted};
 use crate::liveness::{
     Renewal, Silence, Witness, age, explain, forgot, left_behind, next, says_it_leads, silence, staleness,
     start,
@@ -238,6 +238,7 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         workloads: found.workloads.cloned().unwrap_or_default(),
         may_lead,
         forgotten: found.forgotten,
+        drained: Drain::of(object),
         conditions: troubles(object, found.kubectl),
     }
 }
@@ -293,6 +294,7 @@ fn known_from_others(found: &[Found<'_>], authority: Option<&str>) -> Vec<Member
             workloads: Workloads::default(),
             may_lead,
             forgotten: is_forgotten(name, found),
+            drained: None,
             conditions: Vec::new(),
         })
     });
@@ -372,6 +374,13 @@ fn alarms(
     alarms.extend(found.iter().filter_map(|one| old_news(one, now)));
     alarms.extend(members.iter().filter_map(|member| member.stale.clone()));
     alarms.extend(found.iter().filter_map(|one| forgotten_and_alive(one, found)));
+    for one in found.iter().filter(|one| leader(one).is_some() && Drain::of(one.object).is_some()) {
+        let context = quoted(one.context);
+        alarms.push(format!(
+            "{} is drained but still leads. To move the lead: flagship drain {context}",
+            one.name
+        ));
+    }
     for (at, one) in found.iter().enumerate() {
         if let Some(other) = found[..at].iter().find(|other| other.name == one.name) {
             alarms.push(format!(

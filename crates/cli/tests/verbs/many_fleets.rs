@@ -1,0 +1,127 @@
+//! `pause --all`, `resume --all`, `status -A` and `check -A`.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail")]
+
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use flagship_cli::Exit;
+use serde_json::{Value, json};
+
+use crate::estate::{Estate, NEWYORK, SHEFFIELD, assert_says, callsign};
+use crate::support::{flagship, text};
+
+#[tokio::test]
+async fn all_fleets_are_paused_and_resumed_although_one_refuses() {
+    let estate = Estate::of(40).await;
+    estate.world().pause(1, Some("an earlier reason"));
+    estate.world().refusals.insert(2, "the lead is moving");
+    let paused_for = |reason: &str| {
+        estate
+            .world()
+            .having(NEWYORK, |one| one["status"]["configuration"]["pause"]["reason"] == reason)
+            .len()
+    };
+    let said = estate.expect(Exit::Failure, "pause --all --reason work").await;
+    assert_says(&said, &["app-001: already paused", "app-002: newyork refused to pause: the lead is moving"]);
+    assert_eq!((paused_for("work"), paused_for("an earlier reason")), (38, 1));
+    assert_says(&estate.expect(Exit::Success, "resume --all -n app-001").await, &["1 fleet resumed"]);
+    assert_eq!((paused_for("work"), paused_for("an earlier reason")), (38, 0));
+    assert_says(&estate.expect(Exit::Success, "resume --all").await, &["app-002: not paused"]);
+    assert_eq!(paused_for("work"), 0);
+    estate.expect(Exit::NotFound, "resume --all -n other").await;
+}
+
+#[tokio::test]
+async fn the_summary_has_a_line_for_each_of_a_thousand_fleets_and_problems_first() {
+    let estate = Estate::of(1003).await;
+    estate.world().pause(500, Some("work"));
+    estate.world().fleets[7][NEWYORK]["status"]["members"][0]["state"] = json!("Down");
+    estate.world().fleets[1002][NEWYORK]["status"] = json!({"role": "Standby", "leading": false});
+    let said = estate.expect(Exit::Success, "status -A").await;
+    let lines: Vec<String> =
+        said.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+    assert_eq!(lines.len(), 1005);
+    let beginnings = [
+        "FLEET NAMESPACE LEADER ALIVE PAYLOAD DRAINED PROBLEM",
+        "app-1002 app-1002 - 2/2 - - THE PAYLOAD RUNS NOWHERE",
+        "app-007 app-007 newyork 1/2 - - ",
+        "app-500 app-500 newyork 2/2 - - PAUSED",
+        "app-000 app-000 newyork 2/2 - - -",
+    ];
+    for (line, beginning) in lines.iter().zip(beginnings) {
+        assert!(line.starts_with(beginning), "{line}");
+    }
+    assert_says(&lines[1004], &["1003 fleets, 3 with problems"]);
+}
+
+#[tokio::test]
+async fn json_and_wide_are_not_summarized() {
+    let estate = Estate::of(2).await;
+    estate.world().pause(1, Some("work"));
+    let view: Value = serde_json::from_str(&estate.expect(Exit::Success, "status -A -o json").await).unwrap();
+    assert_eq!(view["fleets"][0]["callsign"], "app-000");
+    assert_eq!(view["fleets"][0]["members"][0].get("drained"), None);
+    assert_says(
+        &estate.expect(Exit::Success, "status -A -o wide").await,
+        &["Fleet app-000", "Fleet app-001"],
+    );
+}
+
+/// Requests of `check -A` to one cluster whose path contains each of these.
+async fn requests<const N: usize>(fleets: usize, paths: [&str; N]) -> [usize; N] {
+    let estate = Estate::of(fleets).await;
+    estate.world().restricted = vec!["deployments"];
+    let (_, said) = estate.run("check -A").await;
+    assert_says(&said, &["patch, delete deployments.apps in app-000"]);
+    assert!(!said.contains("deployments.apps in app-001") && !said.contains("did not finish"), "{said}");
+    let world = estate.world();
+    assert!(world.most_in_flight <= 96, "{} requests in flight", world.most_in_flight);
+    paths.map(|part| world.requests.iter().filter(|one| one.0 == SHEFFIELD && one.2.contains(part)).count())
+}
+
+#[tokio::test]
+async fn check_is_linear_in_the_number_of_fleets() {
+    let paths = ["/", "/secrets/", "/subjectaccessreviews", "/nodes", "/api/v1/pods"];
+    let ([few, ..], [all, secrets, reviews, nodes, pods]) =
+        (requests(30, paths).await, requests(120, paths).await);
+    assert!(all <= 4 * few, "{few} requests for 30 fleets, {all} for 120");
+    assert_eq!((secrets, nodes, pods), (3 * 120 + 1, 1, 1));
+    assert!(reviews < 7 * 120, "{reviews} reviews: only the 6 verbs of Deployments differ by namespace");
+}
+
+#[tokio::test]
+async fn check_reads_every_certificate_and_waits_for_silent_addresses_together() {
+    const FLEETS: usize = 100;
+    let estate = Estate::of(FLEETS).await;
+    let pki = estate.dir.path().join("pki");
+    // The kernel accepts their connections, and nothing answers. newyork has one address for all fleets.
+    let listeners: Vec<_> = (0..=FLEETS).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    for fleet in 0..FLEETS {
+        let (callsign, out) = (callsign(fleet), pki.join(callsign(fleet)));
+        let init = [
+            "pki",
+            "init",
+            "--member=newyork",
+            "--member=sheffield",
+            "--fleet",
+            &callsign,
+            "--out",
+            text(&out),
+        ];
+        flagship(&init).await.unwrap();
+        for (cluster, listener) in [(NEWYORK, &listeners[FLEETS]), (SHEFFIELD, &listeners[fleet])] {
+            let address = listener.local_addr().unwrap().to_string();
+            estate.world().fleets[fleet][cluster]["spec"]["serviceAddress"] = json!(address);
+        }
+    }
+    let began = Instant::now();
+    let said = estate.expect(Exit::Failure, &format!("check -A --tls-dir {}", text(&pki))).await;
+    // 4 s for the addresses, and the rest for a busy machine. In batches of 16 they would take 28 s.
+    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    eprintln!("check -A took {:?}", began.elapsed());
+    assert_eq!(said.matches("no handshake in time").count(), 2 * FLEETS, "{said}");
+    assert!(!said.contains("no certificate found"), "{said}");
+    listeners[FLEETS].set_nonblocking(true).unwrap();
+    assert_eq!(listeners[FLEETS].incoming().map_while(Result::ok).count(), 1);
+}
