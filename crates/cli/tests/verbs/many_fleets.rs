@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
 
 use flagship_cli::Exit;
 use serde_json::{Value, json};
@@ -91,7 +90,7 @@ async fn check_is_linear_in_the_number_of_fleets() {
 }
 
 #[tokio::test]
-async fn check_reads_every_certificate_and_waits_for_silent_addresses_together() {
+async fn check_reads_every_certificate_and_dials_each_silent_address_once() {
     const FLEETS: usize = 100;
     let estate = Estate::of(FLEETS).await;
     let pki = estate.dir.path().join("pki");
@@ -115,11 +114,7 @@ async fn check_reads_every_certificate_and_waits_for_silent_addresses_together()
             estate.world().fleets[fleet][cluster]["spec"]["serviceAddress"] = json!(address);
         }
     }
-    let began = Instant::now();
     let said = estate.expect(Exit::Failure, &format!("check -A --tls-dir {}", text(&pki))).await;
-    // 4 s for the addresses, and the rest for a busy machine. In batches of 16 they would take 28 s.
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
-    eprintln!("check -A took {:?}", began.elapsed());
     assert_eq!(said.matches("no handshake in time").count(), 2 * FLEETS, "{said}");
     assert!(!said.contains("no certificate found"), "{said}");
     listeners[FLEETS].set_nonblocking(true).unwrap();

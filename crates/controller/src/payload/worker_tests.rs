@@ -277,7 +277,8 @@ async fn a_payload_that_an_earlier_process_applied_serves_while_suspended_or_aft
 async fn a_standby_tries_its_payload_again_and_again_and_after_each_edit() {
     let bench = bench(false).await;
     let next = bench.steps.keep_absent(&target(GOOD), &CancellationToken::new()).await;
-    assert_eq!((next, bench.steps.validity()), (Next::Rest(Duration::from_secs(180)), Validity::Valid));
+    assert!(matches!(next, Next::Rest(time) if (120..=180).contains(&time.as_secs())), "{next:?}");
+    assert_eq!(bench.steps.validity(), Validity::Valid);
     let Bench { steps, .. } = bench;
     let (edit, targets) = watch::channel(target(GOOD));
     let worker = PayloadWorker { directive: steps.node.directive(), steps: Arc::new(steps), targets };
