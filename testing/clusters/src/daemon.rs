@@ -48,7 +48,8 @@ impl Flagship {
     }
 
     /// One that was built in another way from this checkout.
-    pub(crate) fn at(path: PathBuf) -> Self {
+    #[must_use]
+    pub fn at(path: PathBuf) -> Self {
         Self::with_manifests(path, deploy_dir())
     }
 

@@ -106,6 +106,19 @@ impl Witness {
         self.spawn(argv).await
     }
 
+    /// Starts it again for these fleets in place of its own.
+    ///
+    /// # Errors
+    /// If it still runs.
+    pub async fn start_again_for(&self, callsigns: &[String]) -> Result<u32> {
+        let mut argv = self.argv.clone();
+        argv.retain(|argument| !argument.starts_with("--callsign="));
+        for callsign in callsigns {
+            argv.extend([format!("--callsign={callsign}"), format!("--name={callsign}={}", self.plan.name)]);
+        }
+        self.spawn(argv).await
+    }
+
     async fn spawn(&self, argv: Vec<String>) -> Result<u32> {
         let log = self.log();
         let env = BTreeMap::new();

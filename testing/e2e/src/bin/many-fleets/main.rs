@@ -1,0 +1,153 @@
+//! `many-fleets`: what many fleets in one daemon cost at rest, and how fast all fail over at once, next to kubectl.
+#![allow(clippy::print_stdout, reason = "the report is its output")]
+
+mod estate;
+mod history;
+mod usage;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Parser;
+use clusters::daemon::Flagship;
+use clusters::harness::Harness;
+use clusters::isolate::{Isolation, reexec_in_namespaces};
+use clusters::network::Mode;
+use clusters::scratch::Scratch;
+use tokio::time::sleep;
+
+use crate::estate::{Estate, LEADER, STANDBY};
+use crate::history::Change;
+use crate::usage::Usage;
+
+/// `minReadySeconds` of the daemon's Deployment.
+const MIN_READY: Duration = Duration::from_secs(10);
+/// Longer than a lost lease needs to show as a deleted pod.
+const AFTERMATH: Duration = Duration::from_secs(15);
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// Runs fleets with payloads of 4 objects in two clusters, each with two replicas of the daemon. FLAGSHIP_BIN names the
+/// daemon, else it is built. Fails if a pod is deleted without need, or a payload runs twice in mode Quorum.
+#[derive(Debug, Parser)]
+#[command(name = "many-fleets")]
+struct Arguments {
+    /// Fleets, each in a namespace of its own
+    #[arg(long, default_value_t = 10)]
+    fleets: usize,
+    /// Mode Quorum, with a witness
+    #[arg(long)]
+    quorum: bool,
+    /// Seconds that are measured at rest
+    #[arg(long, default_value_t = 180)]
+    rest: u64,
+    /// Another build of the daemon: the rolling update goes to it, and back
+    #[arg(long, value_name = "FILE")]
+    other_build: Option<PathBuf>,
+}
+
+#[tokio::main]
+async fn main() -> Result<ExitCode> {
+    let arguments = Arguments::parse();
+    ensure!(arguments.fleets > 0 && arguments.rest > 0, "expected at least one fleet and one second");
+    match reexec_in_namespaces().await? {
+        Isolation::Inside => {}
+        Isolation::Ran(status) => return Ok(ExitCode::from(u8::from(!status.success()))),
+        Isolation::Refused(reason) => bail!("this machine refuses user and network namespaces: {reason}"),
+    }
+    let scratch = Scratch::create()?;
+    let harness = Harness::open(scratch.path(), Mode::Namespaces)?;
+    let estate = Estate::start(&harness, &Flagship::find()?, arguments.fleets, arguments.quorum).await?;
+    let harm = measure(&arguments, &estate).await.with_context(|| estate.fleet.log_tails(30))?;
+    if harm > 0 {
+        eprintln!("{}", estate.fleet.log_tails(3000));
+    }
+    Ok(ExitCode::from(u8::from(harm > 0)))
+}
+
+/// Returns how many payloads were stopped without need, or ran twice.
+async fn measure(arguments: &Arguments, estate: &Estate) -> Result<usize> {
+    println!(
+        "{} fleets in mode {}",
+        arguments.fleets,
+        if arguments.quorum { "Quorum" } else { "Availability" }
+    );
+    let idle = Usage::during(estate, Duration::from_secs(10)).await?;
+    estate.apply().await?;
+    estate.settle().await?;
+    sleep(MIN_READY).await;
+
+    let mut harm = undisturbed(estate, "at rest", async {
+        let usage = Usage::during(estate, Duration::from_secs(arguments.rest)).await?;
+        usage.iter().zip(&idle).for_each(|(usage, idle)| println!("{}", usage.above(idle)));
+        Ok(())
+    })
+    .await?;
+    println!("check -A: {:.1} s", estate.check().await?.as_secs_f64());
+    if arguments.quorum {
+        harm += undisturbed(estate, "5 s of packet loss", async {
+            estate.fleet.cut_off(LEADER).await?;
+            sleep(Duration::from_secs(5)).await;
+            estate.fleet.heal().await?;
+            sleep(AFTERMATH).await;
+            Ok(())
+        })
+        .await?;
+    }
+    let other = arguments.other_build.clone().map(Flagship::at);
+    for build in other.iter().chain([&estate.fleet.flagship]) {
+        harm += undisturbed(estate, "rolling update", roll_out(estate, build)).await?;
+    }
+    Ok(harm + lose_leader(estate, arguments).await?)
+}
+
+/// Counts the fleets that lose a pod, or start a second payload, during `work`.
+async fn undisturbed(estate: &Estate, what: &str, work: impl Future<Output = Result<()>>) -> Result<usize> {
+    let began = Instant::now();
+    work.await?;
+    estate.settle().await?;
+    let stopped = estate.history.first(began, LEADER, Change::PodDeleted).len();
+    let started = estate.history.first(began, STANDBY, Change::DeploymentCreated).len();
+    println!("{what}: {stopped} payloads stopped, {started} started elsewhere");
+    Ok(stopped + started)
+}
+
+async fn roll_out(estate: &Estate, build: &Flagship) -> Result<()> {
+    let member = estate.fleet.member(LEADER)?;
+    for daemon in member.daemons() {
+        daemon.terminate(&member.cluster, LIMIT).await?;
+        daemon.start_again_as(&member.cluster, build).await?;
+        sleep(MIN_READY).await;
+    }
+    sleep(AFTERMATH).await;
+    Ok(())
+}
+
+/// Cuts the leader's cluster off for good. Returns how many payloads then ran twice in mode Quorum.
+async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
+    let announced = estate.announced_failover().await?;
+    let cut = estate.fleet.cut_off(LEADER).await?;
+    let created = || estate.history.first(cut, STANDBY, Change::DeploymentCreated);
+    while created().len() < arguments.fleets {
+        ensure!(cut.elapsed() < LIMIT, "only {} payloads were created after {LIMIT:?}", created().len());
+        sleep(Duration::from_millis(100)).await;
+    }
+    let (created, gone) = (created(), estate.history.first(cut, LEADER, Change::PodDeleted));
+    let seconds = |after: Option<&Duration>| after.map_or(f64::NAN, Duration::as_secs_f64);
+    let (first, last) = (seconds(created.values().min()), seconds(created.values().max()));
+    println!(
+        "site cut off: first payload created after {first:.1} s, last after {last:.1} s; announced {announced} s"
+    );
+    let mut twice = 0;
+    if arguments.quorum {
+        twice = created.iter().filter(|(fleet, at)| gone.get(*fleet).is_none_or(|gone| gone > *at)).count();
+        println!("last old pod gone after {:.1} s; {twice} payloads ran twice", seconds(gone.values().max()));
+    }
+    sleep(AFTERMATH).await;
+    println!(
+        "kubectl apply --server-side of as many objects: {:.1} s",
+        estate.apply_by_kubectl().await?.as_secs_f64()
+    );
+    Ok(twice)
+}
