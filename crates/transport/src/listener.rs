@@ -1,16 +1,17 @@
-//! Ports, shared by the members that use the same address.
+//! Ports, shared by all members that use the same number, whatever address each of them listens on.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::task::Poll;
 use std::time::Duration;
 
 use flagship_node::RefusalReason;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{Instrument, debug, debug_span, warn};
 
@@ -57,59 +58,137 @@ impl Routes {
     }
 }
 
-/// A bound port; released when the last member on it goes.
+/// One port of the process, bound on the addresses that its members need.
 pub(crate) struct Listener {
-    pub(crate) local: SocketAddr,
     routes: Arc<Routes>,
+    counters: Arc<Counters>,
+    handshakes: Arc<Semaphore>,
+    bindings: Mutex<Bindings>,
+}
+
+#[derive(Default)]
+struct Bindings {
+    /// One entry for each [`Reservation`].
+    wanted: Vec<Option<IpAddr>>,
+    sockets: Vec<Accepting>,
+}
+
+/// A socket and the task that accepts on it. Dropping it closes the socket immediately, without waiting for the task.
+struct Accepting {
+    address: Option<IpAddr>,
+    local: SocketAddr,
+    socket: Arc<Mutex<Option<TcpListener>>>,
     _running: DropGuard,
+}
+
+impl Drop for Accepting {
+    fn drop(&mut self) {
+        lock(&self.socket).take();
+    }
+}
+
+/// Keeps a port bound on one address.
+pub(crate) struct Reservation {
+    pub(crate) listener: Arc<Listener>,
+    pub(crate) local: SocketAddr,
+    address: Option<IpAddr>,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let Bindings { wanted, sockets } = &mut *lock(&self.listener.bindings);
+        if let Some(at) = wanted.iter().position(|address| *address == self.address) {
+            wanted.swap_remove(at);
+        }
+        sockets.retain(|socket| wanted.iter().any(|address| covers(socket.address, *address)));
+    }
 }
 
 /// A member's place on a port.
 pub(crate) struct Lease {
-    pub(crate) listener: Arc<Listener>,
+    reservation: Reservation,
     state: Arc<EndpointState>,
 }
 
 impl Lease {
-    pub(crate) fn new(listener: Arc<Listener>, state: Arc<EndpointState>) -> Self {
-        listener.routes.insert(&state);
-        Self { listener, state }
+    pub(crate) fn new(reservation: Reservation, state: Arc<EndpointState>) -> Self {
+        reservation.listener.routes.insert(&state);
+        Self { reservation, state }
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        self.listener.routes.remove(&self.state);
+        self.reservation.listener.routes.remove(&self.state);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Whether a socket on `bound` gets all connections to `wanted`. `None` is every address.
+fn covers(bound: Option<IpAddr>, wanted: Option<IpAddr>) -> bool {
+    match bound {
+        None | Some(IpAddr::V6(Ipv6Addr::UNSPECIFIED)) => true,
+        Some(IpAddr::V4(Ipv4Addr::UNSPECIFIED)) => {
+            wanted.is_some_and(|wanted| wanted.to_canonical().is_ipv4())
+        }
+        Some(bound) => wanted.is_some_and(|wanted| wanted.to_canonical() == bound.to_canonical()),
     }
 }
 
 impl Listener {
-    /// Binds and begins to accept. Waits so long for a port that was just released.
-    pub(crate) async fn bind(
-        address: Option<IpAddr>,
-        port: u16,
-        patience: Duration,
-        counters: Arc<Counters>,
-        handshakes: Arc<Semaphore>,
-    ) -> io::Result<Arc<Self>> {
-        let patience = Instant::now() + patience;
-        let socket = loop {
-            match bind(address, port) {
-                Err(e) if e.kind() == io::ErrorKind::AddrInUse && Instant::now() < patience => {
-                    sleep(Duration::from_millis(50)).await;
-                }
-                other => break other?,
+    /// Nothing is bound yet.
+    pub(crate) fn new(counters: Arc<Counters>, handshakes: Arc<Semaphore>) -> Arc<Self> {
+        Arc::new(Self { routes: Arc::default(), counters, handshakes, bindings: Mutex::default() })
+    }
+
+    /// Whether binding this address would replace sockets of other members.
+    pub(crate) fn would_widen(&self, address: Option<IpAddr>) -> bool {
+        lock(&self.bindings).sockets.iter().any(|socket| covers(address, socket.address))
+    }
+
+    /// Accepts on this address, with a socket that covers it already or a new one. The kernel refuses a wildcard beside
+    /// a narrower socket, so those are replaced: otherwise one member's address would take the port from all others.
+    /// Established connections are not affected.
+    pub(crate) fn reserve(self: &Arc<Self>, address: Option<IpAddr>, port: u16) -> io::Result<Reservation> {
+        let Bindings { wanted, sockets } = &mut *lock(&self.bindings);
+        let local = match sockets.iter().find(|socket| covers(socket.address, address)) {
+            Some(shared) => shared.local,
+            None => {
+                let narrower = sockets.extract_if(.., |socket| covers(address, socket.address));
+                let closed: Vec<_> = narrower.map(|socket| socket.address).collect();
+                let socket = self.accept_on(address, port).inspect_err(|_| {
+                    for address in closed {
+                        match self.accept_on(address, port) {
+                            Ok(socket) => sockets.push(socket),
+                            Err(error) => warn!(%error, ?address, port, "another process took this address"),
+                        }
+                    }
+                })?;
+                let local = socket.local;
+                sockets.push(socket);
+                local
             }
         };
-        let (routes, stop) = (Arc::new(Routes::default()), CancellationToken::new());
+        wanted.push(address);
+        Ok(Reservation { listener: self.clone(), local, address })
+    }
+
+    fn accept_on(&self, address: Option<IpAddr>, port: u16) -> io::Result<Accepting> {
+        let socket = bind(address, port)?;
         let local = socket.local_addr()?;
+        let (socket, stop) = (Arc::new(Mutex::new(Some(socket))), CancellationToken::new());
+        let (routes, counters, handshakes) =
+            (self.routes.clone(), self.counters.clone(), self.handshakes.clone());
         let span = debug_span!("listener", %local);
-        tokio::spawn(accept(socket, routes.clone(), counters, handshakes, stop.clone()).instrument(span));
-        Ok(Arc::new(Self { local, routes, _running: stop.drop_guard() }))
+        tokio::spawn(accept(socket.clone(), routes, counters, handshakes, stop.clone()).instrument(span));
+        Ok(Accepting { address, local, socket, _running: stop.drop_guard() })
     }
 }
 
-/// Whether [`Listener::bind`] could have a port now. Takes it for a moment; waits for nothing.
+/// Whether [`Listener::reserve`] could have a port now. Takes it for a moment; waits for nothing.
 pub(crate) fn probe(address: Option<IpAddr>, port: u16) -> io::Result<()> {
     bind(address, port).map(drop)
 }
@@ -140,16 +219,19 @@ fn bind_to(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 async fn accept(
-    socket: TcpListener,
+    socket: Arc<Mutex<Option<TcpListener>>>,
     routes: Arc<Routes>,
     counters: Arc<Counters>,
     handshakes: Arc<Semaphore>,
     stop: CancellationToken,
 ) {
     loop {
+        let next = std::future::poll_fn(|context| {
+            lock(&socket).as_ref().map_or(Poll::Pending, |socket| socket.poll_accept(context))
+        });
         let accepted = tokio::select! {
             () = stop.cancelled() => return,
-            accepted = socket.accept() => accepted,
+            accepted = next => accepted,
         };
         let (tcp, remote) = match accepted {
             Ok((tcp, remote)) => (tcp, SocketAddr::new(remote.ip().to_canonical(), remote.port())),

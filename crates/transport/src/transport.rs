@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
@@ -13,12 +13,12 @@ use flagship_node::{LinkEvent, Links, LocalHello, Signer};
 use flagship_types::{Callsign, CloseCode, Epoch, MemberName};
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{Instrument, debug_span};
 
 use crate::endpoint::{EndpointLinks, EndpointState, Shared};
 use crate::limits::{BIND_PATIENCE, CLOSE_LINGER, EVENT_QUEUE, MAX_HANDSHAKES};
-use crate::listener::{self, Lease, Listener};
+use crate::listener::{self, Lease, Listener, Reservation};
 use crate::reload::watch;
 use crate::stats::TransportStats;
 use crate::tls::{CertificateInfo, TlsDirectory, TlsError, TlsFiles, TlsMaterial};
@@ -170,13 +170,7 @@ pub struct Transport {
 
 #[derive(Default)]
 struct Places {
-    listeners: HashMap<SocketAddr, Weak<Listener>>,
-}
-
-impl Places {
-    fn has_port(&self, port: u16) -> bool {
-        self.listeners.keys().any(|place| place.port() == port)
-    }
+    listeners: HashMap<u16, Weak<Listener>>,
 }
 
 impl Transport {
@@ -201,7 +195,7 @@ impl Transport {
             return Err(AttachError::CallsignTaken { callsign: hello.callsign, present });
         }
         let (files, material) = self.load(hello.callsign.clone(), hello.member.clone()).await?;
-        let listener = self.listener(&mut places, listen, BIND_PATIENCE).await?;
+        let reservation = self.reserve(&mut places, listen, BIND_PATIENCE).await?;
         let (events, receiver) = mpsc::channel(EVENT_QUEUE);
         let span = debug_span!("links", callsign = %hello.callsign, member = %hello.member);
         let callsign = hello.callsign.clone();
@@ -215,8 +209,8 @@ impl Transport {
             signer: links.clone(),
             links,
             events: receiver,
-            local: listener.local,
-            detach: Detach { _lease: Lease::new(listener, state.clone()), state },
+            local: reservation.local,
+            detach: Detach { _lease: Lease::new(reservation, state.clone()), state },
         })
     }
 
@@ -233,7 +227,7 @@ impl Transport {
             return Err(AttachError::CallsignTaken { callsign, present });
         }
         let (files, material) = self.load(callsign.clone(), member.clone()).await?;
-        let listener = self.listener(&mut places, listen, Duration::ZERO).await?;
+        let reservation = self.reserve(&mut places, listen, Duration::ZERO).await?;
         let span = debug_span!("waiting", %callsign, %member);
         // Neither epoch nor address is ever told, and nobody hears of what is refused here.
         let hello = LocalHello { callsign, member, epoch: Epoch(0), address: None, view_hash: 0 };
@@ -241,7 +235,7 @@ impl Transport {
         let state = EndpointState::new(self.shared.clone(), hello, material, unheard);
         let state = Arc::new(state.standing_by());
         tokio::spawn(watch(Arc::downgrade(&state), state.closed.clone(), files).instrument(span));
-        Ok(Waiting { local: listener.local, _lease: Lease::new(listener, state.clone()), state })
+        Ok(Waiting { local: reservation.local, _lease: Lease::new(reservation, state.clone()), state })
     }
 
     /// Whether [`Self::attach`] would find usable certificates and a free port, for a member that is attached already
@@ -260,7 +254,7 @@ impl Transport {
         let exact = SocketAddr::new(address.unwrap_or(Ipv6Addr::UNSPECIFIED.into()), port);
         let probed = match listener::probe(address, port) {
             // Ours keeps it busy; what it cannot tell is whether the address is one of this host's.
-            Err(e) if e.kind() == io::ErrorKind::AddrInUse && places.has_port(port) => {
+            Err(e) if e.kind() == io::ErrorKind::AddrInUse && places.listeners.contains_key(&port) => {
                 address.map_or(Ok(()), |_| listener::probe(address, 0))
             }
             probed => probed,
@@ -305,29 +299,34 @@ impl Transport {
         (!state.closed.is_cancelled()).then(|| state.member.clone())
     }
 
-    /// A port that is bound already, if its address covers the wanted one; else a new one.
-    async fn listener(
+    /// Binds a port, or shares it with the members that have it. Waits so long for a port that was just released.
+    async fn reserve(
         &self,
         places: &mut Places,
-        listen: Listen,
+        Listen { address, port }: Listen,
         patience: Duration,
-    ) -> Result<Arc<Listener>, AttachError> {
+    ) -> Result<Reservation, AttachError> {
         places.listeners.retain(|_, listener| listener.strong_count() > 0);
-        let everywhere = [IpAddr::V6(Ipv6Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
-        let shared =
-            listen.address.into_iter().chain(everywhere).find_map(|ip| {
-                places.listeners.get(&SocketAddr::new(ip, listen.port)).and_then(Weak::upgrade)
-            });
-        if let Some(listener) = shared {
-            return Ok(listener);
+        let shared = places.listeners.get(&port).and_then(Weak::upgrade);
+        let listener = shared
+            .unwrap_or_else(|| Listener::new(self.shared.counters.clone(), self.shared.handshakes.clone()));
+        // Each attempt to widen reopens the sockets of other members, so there is only one.
+        let until = Instant::now() + if listener.would_widen(address) { Duration::ZERO } else { patience };
+        loop {
+            match listener.reserve(address, port) {
+                Ok(reservation) => {
+                    places.listeners.insert(reservation.local.port(), Arc::downgrade(&listener));
+                    return Ok(reservation);
+                }
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < until => {
+                    sleep(Duration::from_millis(50)).await;
+                }
+                Err(source) => {
+                    let address = SocketAddr::new(address.unwrap_or(Ipv6Addr::UNSPECIFIED.into()), port);
+                    return Err(AttachError::Bind { address, source });
+                }
+            }
         }
-        let (counters, handshakes) = (self.shared.counters.clone(), self.shared.handshakes.clone());
-        let address = SocketAddr::new(listen.address.unwrap_or(everywhere[0]), listen.port);
-        let listener = Listener::bind(listen.address, listen.port, patience, counters, handshakes)
-            .await
-            .map_err(|source| AttachError::Bind { address, source })?;
-        places.listeners.insert(listener.local, Arc::downgrade(&listener));
-        Ok(listener)
     }
 
     fn states(&self) -> Vec<Arc<EndpointState>> {

@@ -5,6 +5,7 @@ mod honest;
 mod hostile;
 mod issuers;
 mod mistakes;
+mod ports;
 mod reload;
 mod standby;
 mod statements;
