@@ -1783,6 +1783,9 @@ spec:
         - spec
         title: MultiCluster
         type: object
+        x-kubernetes-validations:
+        - message: "spec.callsign and the payload cannot change together: that would replace the application that this MultiCluster serves. Give a second application another name or namespace. To replace this one, delete the object first, or make the two changes one after the other"
+          rule: "!has(self.spec) || !has(oldSelf.spec) || !has(oldSelf.status) || !has(oldSelf.status.callsign) || !has(oldSelf.status.term) || oldSelf.status.term == 0 || (has(self.spec.callsign) ? self.spec.callsign : '') in [oldSelf.status.callsign, has(oldSelf.spec.callsign) ? oldSelf.spec.callsign : ''] || ((has(self.spec.payload) ? self.spec.payload : '') == (has(oldSelf.spec.payload) ? oldSelf.spec.payload : '') && (has(self.spec.payloadFrom) ? has(oldSelf.spec.payloadFrom) && self.spec.payloadFrom == oldSelf.spec.payloadFrom : !has(oldSelf.spec.payloadFrom)))"
     served: true
     storage: true
     subresources:

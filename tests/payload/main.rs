@@ -17,6 +17,7 @@ mod outside;
 mod preflight;
 mod serving;
 mod stop_trial;
+mod tenants;
 mod volumes;
 mod webhooks;
 
@@ -43,6 +44,9 @@ fn payloads_on_a_real_control_plane() {
         case!(basics::update_prune_drift_conflict_and_resume);
         case!(basics::what_others_made_is_left_alone);
         case!(outside::each_multicluster_minds_its_own);
+        case!(tenants::force_leaves_the_objects_of_a_live_multicluster_alone);
+        case!(tenants::force_leaves_restored_and_remote_objects_to_their_owner);
+        case!(tenants::a_second_application_cannot_replace_the_first);
         case!(basics::workloads_are_gone_with_their_last_pod);
         case!(basics::a_hundred_objects_and_a_stuck_one);
         case!(basics::definitions_namespaces_and_what_lives_in_them);

@@ -1,9 +1,24 @@
 //! The CustomResourceDefinition, generated from the types.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{CustomResourceDefinition, JSON};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, JSON, ValidationRule,
+};
 use kube::CustomResourceExt as _;
 
 use crate::{MultiCluster, MultiClusterStatus};
+
+/// A new callsign together with a new payload is another application under the same name. Refusing the write keeps the
+/// first one's spec, which no daemon could restore. An object that has never seen a leader has nothing to lose.
+const SAME_APPLICATION: &str = "!has(self.spec) || !has(oldSelf.spec) || !has(oldSelf.status) || \
+    !has(oldSelf.status.callsign) || !has(oldSelf.status.term) || oldSelf.status.term == 0 || \
+    (has(self.spec.callsign) ? self.spec.callsign : '') in \
+    [oldSelf.status.callsign, has(oldSelf.spec.callsign) ? oldSelf.spec.callsign : ''] || \
+    ((has(self.spec.payload) ? self.spec.payload : '') == (has(oldSelf.spec.payload) ? oldSelf.spec.payload : '') && \
+    (has(self.spec.payloadFrom) ? has(oldSelf.spec.payloadFrom) && self.spec.payloadFrom == oldSelf.spec.payloadFrom : \
+    !has(oldSelf.spec.payloadFrom)))";
+const ANOTHER_APPLICATION: &str = "spec.callsign and the payload cannot change together: that would replace the application \
+    that this MultiCluster serves. Give a second application another name or namespace. To replace this one, delete the \
+    object first, or make the two changes one after the other";
 
 /// The CRD of MultiClusters.
 pub fn crd() -> CustomResourceDefinition {
@@ -13,8 +28,15 @@ pub fn crd() -> CustomResourceDefinition {
         .versions
         .iter_mut()
         .filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
-    for status in schemas.filter_map(|schema| schema.properties.as_mut()?.get_mut("status")) {
-        status.default = Some(JSON(serde_json::json!(MultiClusterStatus::unobserved())));
+    for schema in schemas {
+        schema.x_kubernetes_validations.get_or_insert_default().push(ValidationRule {
+            rule: SAME_APPLICATION.into(),
+            message: Some(ANOTHER_APPLICATION.into()),
+            ..Default::default()
+        });
+        if let Some(status) = schema.properties.as_mut().and_then(|fields| fields.get_mut("status")) {
+            status.default = Some(JSON(serde_json::json!(MultiClusterStatus::unobserved())));
+        }
     }
     crd
 }

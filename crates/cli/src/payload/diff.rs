@@ -104,7 +104,7 @@ async fn compare(
     let (apply, destination) = payload.apply.clone().or(live).unzip();
     let destination = destination.unwrap_or_default();
     let client = client_to(&destination, &cluster.client, &payload.owner.namespace);
-    let payloads = open(client).serving(&destination);
+    let payloads = open(client).serving(&destination).with_owners_in(cluster.client.clone());
     let plan = payloads.plan(&texts, &payload.owner, reach(&args.input)).await;
     let plan = plan.map_err(|error| unplanned(context, error))?;
     let force = apply.is_some_and(|apply| apply.force);

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::apply::conflicts::{Rival, differs, rival};
 use crate::apply::ignored_fields::ignore_fields;
 use crate::client::cluster::{Cluster, concurrently};
-use crate::client::ownership::{is_own, manages, taken_over, was_put_back, who};
+use crate::client::ownership::{is_own, manages, taken_over, was_put_back};
 use crate::delete::aggregated_roles::is_recreated_role;
 use crate::inventory::progress::Progress;
 use crate::model::error::{ApiError, Failure, Failures, ObjectError};
@@ -168,8 +168,8 @@ impl Cluster {
         }
         let label = plan.owner().label();
         let ours = self.made(&live.metadata, &label) || was_put_back(&live.metadata, &label);
-        if !force && !ours && !is_recreated_role(&live) && !self.is_free(&live.metadata).await {
-            return Err(ObjectError::NotOurs { by: who(&live.metadata) });
+        if !ours && !is_recreated_role(&live) {
+            Box::pin(self.may_adopt(&live.metadata, &label, force)).await?;
         }
         if live.data.pointer("/status/phase").is_some_and(|phase| phase == "Lost") {
             return Err(ObjectError::Lost);

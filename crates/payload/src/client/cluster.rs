@@ -55,6 +55,8 @@ pub struct Cluster {
     shared: Option<MemberApi>,
     /// The MultiClusters that payloads here belong to are objects of this cluster.
     pub(crate) has_owners: bool,
+    /// The cluster that they are objects of otherwise, if known.
+    owners: Option<kube::Client>,
     pub(crate) accepts_volume_loss: bool,
 }
 
@@ -72,6 +74,7 @@ impl Cluster {
             throttle: Arc::default(),
             shared: None,
             has_owners: true,
+            owners: None,
             accepts_volume_loss: false,
         }
     }
@@ -87,6 +90,18 @@ impl Cluster {
     #[must_use]
     pub fn sharing(self, shared: MemberApi) -> Self {
         Self { shared: self.has_owners.then_some(shared), ..self }
+    }
+
+    /// The same, with the cluster that holds the MultiClusters: `force` leaves their objects in a remote cluster alone.
+    #[must_use]
+    pub fn with_owners_in(self, home: kube::Client) -> Self {
+        Self { owners: Some(home), ..self }
+    }
+
+    /// The cluster that holds the MultiClusters, if that is another one and known.
+    pub(crate) fn owners_cluster(&self) -> Option<Self> {
+        let client = self.owners.clone().filter(|_| !self.has_owners)?;
+        Some(Self::new(client, self.call_timeout, Arc::clone(&self.observer)))
     }
 
     /// The same, but a stop goes on if the protection of a PVC is refused for good.

@@ -1,8 +1,9 @@
 //! Whose an object is, and taking it over from whoever made it.
 
-use flagship_k8s_api::{FIELD_MANAGER, MULTICLUSTER_LABEL, OUTSIDE_ANNOTATION, TERM_ANNOTATION};
+use flagship_k8s_api::{FIELD_MANAGER, MULTICLUSTER_LABEL, OUTSIDE_ANNOTATION, TERM_ANNOTATION, owner_label};
 use flagship_types::{Denied, Purpose, Term};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{FieldsV1, ManagedFieldsEntry};
+use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind, ObjectMeta};
 use serde_json::{Map, Value, json};
@@ -11,7 +12,7 @@ use crate::client::cluster::Cluster;
 use crate::client::permits::Permits;
 use crate::integrations;
 use crate::integrations::integration::Integration;
-use crate::model::error::ApiError;
+use crate::model::error::{ApiError, BELONGS_TO, ObjectError};
 use crate::model::observer::Verb;
 use crate::plan::object::PlannedObject;
 use crate::plan::retention::KEY_FIELDS;
@@ -47,6 +48,13 @@ pub(crate) fn was_put_back(metadata: &ObjectMeta, label: &str) -> bool {
     is_labelled && is_marked && !is_owned && !manages(metadata)
 }
 
+/// The label of the MultiCluster that applied the object, also if a backup restored it in that MultiCluster's namespace.
+fn last_owner(metadata: &ObjectMeta) -> Option<&str> {
+    let label = metadata.labels.as_ref()?.get(MULTICLUSTER_LABEL)?;
+    let is_at_home = label.split('.').next() == metadata.namespace.as_deref();
+    (manages(metadata) || (is_at_home && was_put_back(metadata, label))).then_some(label)
+}
+
 pub(crate) fn manages(metadata: &ObjectMeta) -> bool {
     managers(metadata).any(is_own)
 }
@@ -63,9 +71,9 @@ pub(crate) fn is_own(entry: &ManagedFieldsEntry) -> bool {
 const MAX_MANAGERS: usize = 3;
 
 /// Who made an object that is not ours, with the words around it; empty if unknown.
-pub(crate) fn who(metadata: &ObjectMeta) -> String {
+fn who(metadata: &ObjectMeta) -> String {
     if let Some(other) = owner(metadata) {
-        return format!(" (it belongs to the MultiCluster {other})");
+        return format!(" (but by the MultiCluster {other})");
     }
     let mut managers: Vec<&str> = managers(metadata).filter_map(|entry| entry.manager.as_deref()).collect();
     managers.sort_unstable();
@@ -88,24 +96,47 @@ impl Cluster {
         owner(metadata).is_some() && !self.made(metadata, label)
     }
 
-    /// Whether the MultiCluster that made it is gone from this cluster: what it left behind is free. One that was made
-    /// anew under another name finds its data again.
-    pub(crate) async fn is_free(&self, metadata: &ObjectMeta) -> bool {
-        if !self.has_owners || is_from_outside(metadata) {
-            return false;
+    /// Whether the MultiCluster with this label may adopt an object that it did not create. What a deleted MultiCluster
+    /// left behind is free, so a renamed one finds its data again. `force` takes everything but the objects of a
+    /// MultiCluster that exists: deleting the adopter would delete them.
+    pub(crate) async fn may_adopt(
+        &self,
+        metadata: &ObjectMeta,
+        label: &str,
+        force: bool,
+    ) -> Result<(), ObjectError> {
+        let is_outside = is_from_outside(metadata);
+        // An object from outside with our own label is a namesake's, in a cluster that cannot be asked.
+        if let Some(other) = last_owner(metadata).filter(|other| !(is_outside && *other == label)) {
+            let home = self.owners_cluster().filter(|_| is_outside);
+            let by = match home.as_ref().unwrap_or(self).has_multicluster(other).await {
+                Ok(true) => format!("{BELONGS_TO}{other})"),
+                Err(error) if error.is_transient() => return Err(error.into()),
+                Err(error) => format!("{BELONGS_TO}{other}, which may still exist: {error})"),
+                Ok(false) if force || (self.has_owners && !is_outside && manages(metadata)) => return Ok(()),
+                Ok(false) => who(metadata),
+            };
+            return Err(ObjectError::NotOurs { by });
         }
-        // A label too long for both names is cut off, and says nobody's name.
-        let Some((namespace, name)) = owner(metadata).and_then(|label| label.split_once('.')) else {
-            return false;
-        };
-        if name.contains('_') {
-            return false;
-        }
+        if force { Ok(()) } else { Err(ObjectError::NotOurs { by: who(metadata) }) }
+    }
+
+    /// Whether this cluster has the MultiCluster with this owner label.
+    async fn has_multicluster(&self, label: &str) -> Result<bool, ApiError> {
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("kube-vip.io", "v1alpha1", "MultiCluster"));
-        let api = self.api(&kind, namespace);
-        let found =
-            self.find(format!("MultiCluster {namespace}/{name}"), || api.get_metadata_opt(name)).await;
-        matches!(found, Ok(None))
+        let (namespace, name) = label.split_once('.').unwrap_or_default();
+        if !name.is_empty() && !name.contains('_') {
+            let (api, what) = (self.api(&kind, namespace), format!("MultiCluster {namespace}/{name}"));
+            return Ok(self.find(what, || api.get_metadata_opt(name)).await?.is_some());
+        }
+        // A label too long for both names ends in a hash, and may not even hold the whole namespace.
+        match self.list_metadata(&kind, namespace, None).await {
+            Ok(all) => Ok(all
+                .iter()
+                .any(|one| owner_label(&one.namespace().unwrap_or_default(), &one.name_any()) == label)),
+            Err(error) if error.code() == 404 => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Has the fields that tools applied to an object counted as ours.
@@ -255,7 +286,7 @@ mod tests {
         let other =
             json!({"labels": {"kube-vip.io/multicluster": "a.b"}, "managedFields": manager("flagship")});
         assert!(!ours(other.clone()));
-        assert_eq!(who(&metadata(other)), " (it belongs to the MultiCluster a.b)");
+        assert_eq!(who(&metadata(other)), " (but by the MultiCluster a.b)");
         assert_eq!(
             who(&metadata(json!({"managedFields": manager("kubectl-create")}))),
             " (but by kubectl-create)"

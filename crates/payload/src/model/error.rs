@@ -109,9 +109,7 @@ pub enum ObjectError {
     #[error("{0}")]
     Api(#[from] ApiError),
     /// It exists and somebody else made it.
-    #[error(
-        "exists and was not created by this MultiCluster{by}: delete or rename it, or set spec.apply.force to take it over"
-    )]
+    #[error("exists and was not created by this MultiCluster{by}: {}", adoption_advice(.by))]
     NotOurs {
         /// Who, with the words around it; empty if unknown.
         by: String,
@@ -150,6 +148,17 @@ pub enum ObjectError {
         /// Why.
         why: String,
     },
+}
+
+/// How [`ObjectError::NotOurs`] begins to name an owner that `force` does not override.
+pub(crate) const BELONGS_TO: &str = " (it belongs to the MultiCluster ";
+
+fn adoption_advice(by: &str) -> &'static str {
+    if by.starts_with(BELONGS_TO) {
+        "give yours another name or namespace. spec.apply.force does not take objects from another MultiCluster"
+    } else {
+        "delete or rename it, or set spec.apply.force to take it over"
+    }
 }
 
 /// What to do about a field that keeps its value.

@@ -53,13 +53,11 @@ impl Cluster {
         let cause = format!(
             "{id} is named in the payload but runs unmanaged, so it runs twice whenever another member leads"
         );
-        Ok(runs.then(|| {
-            Obstacle::new(
-                Check::Unmanaged,
-                cause,
-                "delete it, or set spec.apply.force to adopt it while this member leads",
-            )
-        }))
+        let remedy = match self.is_anothers(metadata, label) {
+            true => "another MultiCluster applied it: give one of the two another name or namespace",
+            false => "delete it, or set spec.apply.force to adopt it while this member leads",
+        };
+        Ok(runs.then(|| Obstacle::new(Check::Unmanaged, cause, remedy)))
     }
 }
 
