@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
-use flagship_cli::RunArgs;
+use flagship_cli::{Lockdown, RunArgs};
 use flagship_controller::{Controller, Options, connect};
 use flagship_telemetry::Telemetry;
 use kube::config::Kubeconfig;
@@ -16,16 +16,17 @@ use crate::observer::TelemetryObserver;
 use crate::{logging, process};
 
 /// Runs until SIGTERM or SIGINT; a second signal ends the process at once.
-pub(crate) async fn run(args: RunArgs) -> Result<()> {
+pub(crate) async fn run(args: RunArgs, lockdown: Lockdown) -> Result<()> {
     let _counting =
         logging::init(args.process.log_format, &args.process.log_level).map_err(|error| anyhow!(error))?;
     let telemetry = Telemetry::new();
+    // Before any member listens, so that no spec.port can take these ports.
     let bound = process::bind(&telemetry, &args.process).await?;
     let client = client(&args)?;
     let transport = process::transport(&telemetry, &args.process);
     let joiner = Arc::new(TransportJoiner::new(transport.clone()));
     let observer = Arc::new(TelemetryObserver::new(telemetry.clone()));
-    let controller = Controller::new(client, options(&args), joiner, observer);
+    let controller = Controller::with_lockdown(client, options(&args), lockdown, joiner, observer);
 
     let stop = CancellationToken::new();
     process::stop_at_signals(&stop)?;

@@ -14,6 +14,12 @@ replicas: 2
 namespaces: [default]
 # Add the rights that `election.fencing: AdmissionPolicy` needs.
 fencing: false
+# Limits for tenants: see docs/tenancy.md.
+lockdown:
+  # Payloads are applied as this ServiceAccount of their namespace, unless they name another. Empty: as the daemon.
+  defaultServiceAccount: ""
+  # Hooks go only to these URLs and the paths below them. Empty: anywhere. [none]: nowhere.
+  allowedHookURLs: []
 # More flags of `flagship run`, such as --allow-cross-namespace or --log-format=json.
 extraArgs: []
 # Certificates of further fleets, beside the Secret flagship-tls: [{secretName: NAME, callsign: FLEET, member: NAME}]

@@ -27,6 +27,7 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run the daemon: serve the MultiClusters of one cluster
+    #[command(args = crate::lockdown::flags())]
     Run(Box<RunArgs>),
     /// Be a witness: a voter that never leads and needs no Kubernetes, for one fleet or many
     Witness(Box<WitnessArgs>),

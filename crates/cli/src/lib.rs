@@ -14,6 +14,7 @@ mod hints;
 mod install;
 mod leases;
 mod liveness;
+mod lockdown;
 mod manifests;
 mod operator;
 mod out;
@@ -32,6 +33,7 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 pub use args::{BindAddress, BindAddressError, LogFormat, ProcessArgs, RunArgs};
 pub use command::{Cli, Command};
 pub use exit::{Exit, Stop};
+pub use flagship_k8s_api::Lockdown;
 pub use flagship_types::OnShutdown;
 pub use reference::cli_reference;
 pub use witness::{WitnessArgs, WitnessFleet};
@@ -39,8 +41,13 @@ pub use witness::{WitnessArgs, WitnessFleet};
 /// Reads the command line. Under the name `kubectl-vip_multicluster` help and usage speak of
 /// `kubectl vip-multicluster`. Ends the process for `--help`, `--version` and wrong usage.
 pub fn parse() -> Cli {
+    parse_with_lockdown().0
+}
+
+/// As [`parse`], with the limits that `flagship run` is to set for tenants. Whoever runs a daemon needs this one.
+pub fn parse_with_lockdown() -> (Cli, Lockdown) {
     let matches = Cli::command().bin_name(program()).get_matches();
-    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    (Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), lockdown::read(&matches))
 }
 
 /// What is typed to call this program.

@@ -170,6 +170,8 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
     Context {
         client,
         options,
+        lockdown: Default::default(),
+        callsigns: Default::default(),
         joiner,
         observer: Arc::new(NoObserver),
         recorder,

@@ -50,6 +50,7 @@ mod conditions {
     pub(crate) mod worst_case;
 }
 mod daemon {
+    pub(crate) mod callsigns;
     pub(crate) mod context;
     pub(crate) mod planted;
     pub(crate) mod ports;
@@ -86,6 +87,7 @@ mod member {
     pub(crate) mod probation;
     pub(crate) mod reconcile;
     pub(crate) mod record;
+    pub(crate) mod refused;
     pub(crate) mod running;
     pub(crate) mod self_stop;
     pub(crate) mod serve;

@@ -13,6 +13,7 @@ mod follow;
 mod health;
 #[allow(unreachable_pub, reason = "as below")]
 mod hooks;
+mod lockdown;
 mod marks;
 #[allow(unreachable_pub, reason = "as below")]
 mod orders;
@@ -36,12 +37,13 @@ pub use drain::{DRAINED_ANNOTATION, Drain};
 pub use follow::Follow;
 pub use health::{GateKey, GateRef, HealthSettings, HealthSpec, MAX_GATES};
 pub use hooks::{FailurePolicy, Hook, HookPoint, HookSettings, HookSpec, HooksSpec};
+pub use lockdown::{HookUrlPattern, Lockdown};
 pub use marks::{
     ADMIT_ANNOTATION, APPLIED_ANNOTATION, BY_RANK_ANNOTATION, Command, CommandError, DELETION_ANNOTATION,
     FAILBACK_JOB_WAIT_ANNOTATION, FENCING_MARK, FIELD_MANAGER, FINALIZER, FOLLOWS_LABEL, FORGET_ANNOTATION,
     LEADER_ANNOTATION, MULTICLUSTER_LABEL, NODE_ANNOTATION, OUTSIDE_ANNOTATION, PRIORITY_ANNOTATION,
-    RECREATE_ANNOTATION, TERM_ANNOTATION, UNABLE_ANNOTATION, lease_name, owner_label, second_lease_name,
-    short_hash,
+    RECREATE_ANNOTATION, REFUSED_CALLSIGN_ANNOTATION, TERM_ANNOTATION, UNABLE_ANNOTATION, lease_name,
+    owner_label, second_lease_name, short_hash,
 };
 pub use orders::{
     FORCE_LEAD_ANNOTATION, MemberNameText, OperatorOrder, OrderAnswer, OrderError, OrderKind,

@@ -40,6 +40,9 @@ pub const BY_RANK_ANNOTATION: &str = "kube-vip.io/by-rank";
 pub const FAILBACK_JOB_WAIT_ANNOTATION: &str = "kube-vip.io/failback-job-wait";
 /// Annotation on a MultiCluster: an integer. When many fleets fail over at once, those with a higher one start first.
 pub const PRIORITY_ANNOTATION: &str = "kube-vip.io/priority";
+/// Annotation on a MultiCluster: the callsign that it was refused because another namespace has it. The object does not
+/// use that callsign until somebody removes the annotation.
+pub const REFUSED_CALLSIGN_ANNOTATION: &str = "kube-vip.io/refused-callsign";
 
 /// The longest label value Kubernetes takes.
 const LABEL_VALUE_MAX: usize = 63;

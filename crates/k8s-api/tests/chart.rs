@@ -74,7 +74,18 @@ fn manager() -> Template {
         )
         .after("tolerations:\n", &block("range .Values.tolerations", "        - {{ toJson . }}\n"))
         .after("=:8080\n", &block("range .Values.extraArgs", "            - {{ quote . }}\n"))
+        // In parentheses, as the values of an earlier release have no `lockdown` under `--reuse-values`.
+        .after("=:8080\n", &block("range (.Values.lockdown).allowedHookURLs", &flag("allow-hook-url")))
+        .after(
+            "=:8080\n",
+            &block("with (.Values.lockdown).defaultServiceAccount", &flag("default-service-account")),
+        )
         .after("optional: true\n", &block("range .Values.extraFleets", fleet))
+}
+
+/// An argument of the daemon with the current value.
+fn flag(name: &str) -> String {
+    format!("            - {{{{ print \"--{name}=\" . | quote }}}}\n")
 }
 
 fn rbac() -> Template {

@@ -87,6 +87,12 @@ spec:
             - --leader-elect
             - --health-probe-bind-address=:8081
             - --metrics-bind-address=:8080
+{{- with (.Values.lockdown).defaultServiceAccount }}
+            - {{ print "--default-service-account=" . | quote }}
+{{- end }}
+{{- range (.Values.lockdown).allowedHookURLs }}
+            - {{ print "--allow-hook-url=" . | quote }}
+{{- end }}
 {{- range .Values.extraArgs }}
             - {{ quote . }}
 {{- end }}

@@ -14,7 +14,6 @@ use crate::api::status_writer::Condition;
 use crate::conditions::obstacle::keeps_out;
 use crate::conditions::view::{View, clock};
 use crate::payload::gates::Gates;
-use crate::payload::hooks::keys::HOOK_SECRET_MISSING;
 use crate::payload::preflight::findings::MAX_WARNINGS;
 use crate::payload::progress::{Activity, Validity};
 use crate::payload::serving::NOT_READY_IN_TIME;
@@ -156,15 +155,15 @@ pub(crate) fn ready(
     if let Some(error) = &view.progress.error {
         return Condition::new(which, false, "PayloadFailed", format!("{error}; it is tried again"));
     }
-    let missing_key = view.progress.missing_key.as_ref();
+    let unusable_hook = view.progress.unusable_hook.as_ref();
     // Of a leader, Ready says whether the payload is: a switchover and GitOps tools wait for that.
     if let Some(missing) =
-        missing_key.filter(|missing| missing.must_succeed && !view.removal && !view.leads())
+        unusable_hook.filter(|missing| missing.must_succeed && !view.removal && !view.leads())
     {
-        return Condition::new(which, false, HOOK_SECRET_MISSING, missing.message.clone());
+        return Condition::new(which, false, missing.reason, missing.message.clone());
     }
     let worth_a_look = |doubts: Vec<&String>| {
-        let all = Vec::from_iter(doubts.into_iter().chain(missing_key.map(|missing| &missing.message)));
+        let all = Vec::from_iter(doubts.into_iter().chain(unusable_hook.map(|missing| &missing.message)));
         if all.is_empty() {
             String::new()
         } else {

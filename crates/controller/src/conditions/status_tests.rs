@@ -12,7 +12,7 @@ use crate::conditions::view::Stall;
 use crate::fencing::fence::Fence;
 use crate::fixtures::{peer, settings, snapshot};
 use crate::payload::gates::Gates;
-use crate::payload::progress::{Activity, MissingKey, Progress, Validity};
+use crate::payload::progress::{Activity, Progress, UnusableHook, Validity};
 use crate::replica::standby_lease::StandbyReplica;
 
 pub(crate) fn running() -> Progress {
@@ -508,8 +508,13 @@ fn the_leader_says_who_could_not_take_its_lead() {
 #[test]
 fn a_leader_says_that_the_key_of_a_hook_is_missing() {
     for must_succeed in [true, false] {
-        let missing_key = Some(MissingKey { must_succeed, message: "no Secret fence".into() });
-        let ready = Scene::new(snapshot(), Progress { missing_key, ..running() }).says(ConditionType::Ready);
+        let unusable_hook = Some(UnusableHook {
+            must_succeed,
+            reason: "HookSecretMissing",
+            message: "no Secret fence".into(),
+        });
+        let ready =
+            Scene::new(snapshot(), Progress { unusable_hook, ..running() }).says(ConditionType::Ready);
         assert!(ready.1 == "Leading" && ready.2.ends_with("no Secret fence"), "{ready:?}");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::{Lockdown, MultiCluster};
 use flagship_payload::{Capacity, Owner, SharedApi};
 use flagship_types::{MemberName, OnShutdown};
 use kube::runtime::events::Recorder;
@@ -12,6 +12,7 @@ use kube::{Client, ResourceExt};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::daemon::callsigns::Callsigns;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
 use crate::daemon::stop_schedule::StopSchedule;
@@ -41,6 +42,8 @@ pub struct Options {
 pub(crate) struct Context {
     pub client: Client,
     pub options: Options,
+    pub lockdown: Lockdown,
+    pub callsigns: Callsigns,
     pub joiner: Arc<dyn Joiner>,
     pub observer: Arc<dyn Observer>,
     pub recorder: Recorder,

@@ -56,6 +56,8 @@ pub(crate) struct Fencing {
     pub identity: Identity,
     /// The name of this process.
     pub holder: String,
+    /// The daemon has a default ServiceAccount, whose writes the policy would not judge.
+    pub impersonates: bool,
 }
 
 impl Fencing {
@@ -96,6 +98,11 @@ impl Fencing {
     }
 
     async fn put_up(&self) -> Result<Fence, Fence> {
+        if self.impersonates {
+            let message = "the admission policy judges only the daemon's own writes, and with --default-service-account \
+                           it makes none: remove spec.election.fencing, or use a fencing hook";
+            return Err(Fence::Missing { reason: "Impersonated", message: message.into() });
+        }
         let (daemon, pod) = self.who_am_i().await.map_err(|error| missing(&error))?;
         if let Some(pod) = pod.as_ref().filter(|pod| **pod != self.holder) {
             let message = format!(

@@ -61,7 +61,7 @@ fn fencing(server: &Shared, holder: &str, pod: Option<&str>) -> Fencing {
         }
     });
     let caller = Caller::new(Arc::new(NoObserver));
-    Fencing { client, caller, identity: identity(), holder: holder.into() }
+    Fencing { client, caller, identity: identity(), holder: holder.into(), impersonates: false }
 }
 
 fn requests(server: &Shared) -> Vec<String> {

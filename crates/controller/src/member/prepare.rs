@@ -194,6 +194,10 @@ impl Session {
                 pivot::inherit(&object, settings)
             }
         };
+        if Box::pin(self.is_refused(&object, &settings.callsign)).await? {
+            let leaving = finalizer::is_deleting(&object);
+            return Ok(if leaving { Prepared::Leftovers } else { Prepared::Wait(MAX_RETRY) });
+        }
         finalizer::add(&self.api, &self.caller, &object).await.map_err(PrepareError::Finalizer)?;
         let start = match self.unused.take() {
             Some(start) => start,

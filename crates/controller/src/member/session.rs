@@ -175,6 +175,7 @@ impl Session {
             caller: self.caller.clone(),
             identity: self.identity.clone(),
             holder: self.context.options.holder.clone(),
+            impersonates: self.context.lockdown.default_service_account.is_some(),
         }
     }
 

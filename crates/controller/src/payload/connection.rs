@@ -1,5 +1,5 @@
 //! The connection that a payload goes over: to the daemon's own cluster or to another one (`spec.apply.kubeConfig`), with
-//! the daemon's rights or those of a ServiceAccount (`spec.apply.serviceAccountName`).
+//! the daemon's rights or those of a ServiceAccount (`spec.apply.serviceAccountName`, `--default-service-account`).
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -51,6 +51,7 @@ pub(crate) struct Connections {
 impl Connections {
     /// The connection to where the payload of an object in this namespace goes. Nothing is asked yet.
     pub(crate) fn to(&self, destination: &Destination, context: &Context, namespace: &str) -> Cluster {
+        let destination = &context.lockdown.restrict(destination);
         if *destination == Destination::default() {
             return home(context);
         }
@@ -60,6 +61,6 @@ impl Connections {
             _ => client_to(destination, &context.client, namespace),
         };
         *last = Some((destination.clone(), client.clone()));
-        cluster(context, client).serving(destination)
+        cluster(context, client).serving(destination).with_owners_in(context.client.clone())
     }
 }

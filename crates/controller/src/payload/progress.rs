@@ -57,10 +57,12 @@ pub(crate) enum Stops {
     Refused(String),
 }
 
-/// A hook whose key is not there.
+/// A hook whose URL is not allowed, or whose key is not there.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MissingKey {
+pub(crate) struct UnusableHook {
     pub must_succeed: bool,
+    /// The reason of the condition.
+    pub reason: &'static str,
     /// Which, and what to do.
     pub message: String,
 }
@@ -101,7 +103,7 @@ pub(crate) struct Progress {
     pub stuck: Option<String>,
     /// Hooks that have to succeed and did not yet, with what went wrong.
     pub hooks: BTreeMap<HookPoint, String>,
-    pub missing_key: Option<MissingKey>,
+    pub unusable_hook: Option<UnusableHook>,
     /// Pods that had to end at once, should have by now, and that their nodes have not said to be gone.
     pub unconfirmed: Vec<String>,
     /// Pods that had to end at once, and that an operator outside of the payload starts again and again.

@@ -65,9 +65,14 @@ impl PayloadWorker {
             tracker,
             steps.progress.clone(),
         );
-        let (client, namespace) = (steps.context.client.clone(), steps.owner.namespace.clone());
-        let keys =
-            look_after_keys(client, steps.caller.clone(), namespace, targets.clone(), steps.progress.clone());
+        let (context, namespace) = (Arc::clone(&steps.context), steps.owner.namespace.clone());
+        let keys = look_after_keys(
+            context,
+            steps.caller.clone(),
+            namespace,
+            targets.clone(),
+            steps.progress.clone(),
+        );
         let steps = Arc::new(steps);
         let serving = Box::pin(monitor::run(Arc::clone(&steps), targets.clone()));
         let warmth = Box::pin(keep_warm(Arc::clone(&steps), targets.clone()));

@@ -137,9 +137,15 @@ pub(crate) const GOOD: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name:
 
 /// A member alone, whose node has settled on leading or on standing by.
 pub(crate) async fn bench(leads: bool) -> Bench {
+    bench_with(leads, flagship_k8s_api::Lockdown::default()).await
+}
+
+pub(crate) async fn bench_with(leads: bool, lockdown: flagship_k8s_api::Lockdown) -> Bench {
     let maps = Maps::default();
     let client = api_server(Arc::clone(&maps));
-    let context = Arc::new(context(client.clone(), Arc::new(Joins(refuses_to_join))));
+    let mut context = context(client.clone(), Arc::new(Joins(refuses_to_join)));
+    context.lockdown = lockdown;
+    let context = Arc::new(context);
     let caller = Caller::new(Arc::new(NoObserver));
     let api: Api<MultiCluster> = Api::namespaced(client, "default");
     let (status, _) =

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{Fencing, MultiCluster};
+use flagship_k8s_api::{Fencing, Lockdown, MultiCluster};
 use flagship_payload::{Capacity, SharedApi};
 use futures::StreamExt;
 use kube::runtime::events::{Recorder, Reporter};
@@ -62,12 +62,25 @@ impl Controller {
         joiner: Arc<dyn Joiner>,
         observer: Arc<dyn Observer>,
     ) -> Self {
+        Self::with_lockdown(client, options, Lockdown::default(), joiner, observer)
+    }
+
+    /// As [`Self::new`], with limits for all MultiClusters.
+    pub fn with_lockdown(
+        client: Client,
+        options: Options,
+        lockdown: Lockdown,
+        joiner: Arc<dyn Joiner>,
+        observer: Arc<dyn Observer>,
+    ) -> Self {
         let reporter = Reporter { controller: "flagship".into(), instance: Some(options.holder.clone()) };
         let recorder = Recorder::new(client.clone(), reporter);
         let shutdown = CancellationToken::new();
         let context = Arc::new(Context {
             client,
             options,
+            lockdown,
+            callsigns: Default::default(),
             joiner,
             observer,
             recorder,
@@ -141,6 +154,7 @@ impl Controller {
     }
 
     fn event(&mut self, event: Event<MultiCluster>, listed: &mut BTreeSet<Key>) {
+        self.context.callsigns.observe(&event);
         match event {
             Event::Init => listed.clear(),
             Event::InitApply(object) => {

@@ -322,6 +322,8 @@ impl Worker {
                 && conditions::get(&status.conditions, ConditionType::Stalled)
                     .is_none_or(|one| one.reason != "NameInUse")
                 && caller.reachability() == Reachability::Up
+                && let Some(callsign) = &status.callsign
+                && self.context.callsigns.refusal(&object, callsign).await.is_none()
             {
                 self.context.observer.overheard(&self.identity.member, status);
             }
@@ -335,8 +337,15 @@ impl Worker {
         let mut place = None;
         let mut again = false;
         loop {
-            let settings = fallback::effective(&object.borrow_and_update());
-            let wanted = settings.map(|settings| Probe::of(&settings, &self.identity.member));
+            let (seen, claims_changed) =
+                (object.borrow_and_update().clone(), self.context.callsigns.changed());
+            let mut wanted =
+                fallback::effective(&seen).map(|settings| Probe::of(&settings, &self.identity.member));
+            if let Some(probe) = &wanted
+                && self.context.callsigns.refusal(&seen, probe.callsign.as_str()).await.is_some()
+            {
+                wanted = None;
+            }
             if wanted != place || again {
                 // The old place first: the new one may be the same port.
                 *waiting = None;
@@ -356,6 +365,7 @@ impl Worker {
             }
             tokio::select! {
                 changed = object.changed() => if changed.is_err() { return },
+                () = claims_changed => {}
                 () = tokio::time::sleep(CERTIFICATE_RETRY), if again => {}
             }
         }

@@ -230,3 +230,21 @@ async fn a_waiting_replica_that_ends_looks_whether_it_has_a_place_to_leave() {
         "the next one that waits would not be seen until it runs out"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_replica_does_not_answer_for_the_fleet_of_another_namespace() {
+    use kube::runtime::watcher::Event;
+
+    use crate::daemon::callsigns::tests::{member, serving};
+
+    let Bench { joiner, edit: _edit, lease: _lease, gone, worker, .. } = bench("pod-2");
+    let (context, holder) = (Arc::clone(&worker.context), member("shop", 1, &serving("shop")));
+    context.callsigns.observe(&Event::Apply(holder.clone()));
+    let running = tokio::spawn(worker.run());
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert!(joiner.0.lock().unwrap().waited.is_empty());
+    context.callsigns.observe(&Event::Delete(holder));
+    until(&joiner, |asked| asked.answering.is_some()).await;
+    gone.cancel();
+    running.await.unwrap();
+}

@@ -15,5 +15,6 @@ mod probation;
 mod removal;
 mod service_ref;
 mod serving;
+mod tenants;
 mod user;
 mod working_state;

@@ -7,8 +7,9 @@ use flagship_types::{Term, format_duration};
 
 use crate::api::happenings::Happening;
 use crate::api::request::Caller;
+use crate::daemon::context::Context;
 use crate::payload::hooks::delivery::Delivery;
-use crate::payload::hooks::keys::read_key;
+use crate::payload::hooks::keys::{not_allowed, read_key};
 use crate::payload::hooks::post::post;
 
 /// The pause after the first failed attempt, and the longest.
@@ -17,19 +18,22 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// Delivers, with as many attempts as the hook has. The error is a sentence.
 pub(super) async fn deliver(
-    client: &kube::Client,
+    context: &Context,
     caller: &Caller,
     namespace: &str,
     hook: &Hook,
     delivery: &Delivery,
 ) -> Result<(), String> {
+    if let Some(refusal) = not_allowed(context, delivery.point, hook) {
+        return Err(refusal);
+    }
     let mut pause = PAUSE;
     let mut left = hook.retries;
     loop {
         let attempt = async {
             // Read each time: a key that was changed counts at once.
             let key = match &hook.secret {
-                Some(secret) => Some(read_key(client, caller, namespace, secret).await?),
+                Some(secret) => Some(read_key(&context.client, caller, namespace, secret).await?),
                 None => None,
             };
             post(hook, delivery, key.as_deref()).await.map_err(|error| error.to_string())

@@ -99,7 +99,7 @@ impl Runner {
         let point = delivery.point;
         loop {
             let began = Instant::now();
-            let round = deliver(&self.context.client, &self.caller, &self.namespace, &hook, &delivery).await;
+            let round = deliver(&self.context, &self.caller, &self.namespace, &hook, &delivery).await;
             let error = match round {
                 Ok(()) => {
                     self.trouble(point, None);

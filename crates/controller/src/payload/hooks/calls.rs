@@ -50,7 +50,7 @@ impl Steps {
     /// Delivers and tells how that went.
     async fn call_hook(&self, hook: &Hook, delivery: &Delivery, term: Term) -> Result<(), String> {
         let began = Instant::now();
-        let result = deliver(&self.context.client, &self.caller, &self.owner.namespace, hook, delivery).await;
+        let result = deliver(&self.context, &self.caller, &self.owner.namespace, hook, delivery).await;
         match &result {
             Ok(()) => self.happenings.tell(delivered(delivery.point, term, began.elapsed())),
             Err(error) => self.happenings.tell(failed(delivery.point, term, error)),

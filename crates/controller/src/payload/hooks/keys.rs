@@ -1,5 +1,7 @@
-//! The keys that sign what hooks get. One that is missing is shown before its hook is needed.
+//! What a hook needs before it can be called: an allowed URL, and the key that signs it. What is missing is shown before
+//! the hook is needed.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{Hook, HookPoint, KeyRef};
@@ -9,11 +11,9 @@ use tokio::sync::watch;
 
 use crate::api::commands::word;
 use crate::api::request::{CallError, Caller, Verb};
+use crate::daemon::context::Context;
 use crate::daemon::tasks::amend;
-use crate::payload::progress::{MissingKey, Progress, Target};
-
-/// The reason of the conditions.
-pub(crate) const HOOK_SECRET_MISSING: &str = "HookSecretMissing";
+use crate::payload::progress::{Progress, Target, UnusableHook};
 
 /// How often keys are looked for while all are there, and while somebody may be making one.
 const AGAIN: Duration = Duration::from_secs(60);
@@ -54,8 +54,36 @@ async fn find_key(
     }))
 }
 
-/// Why a hook could not be called now, as its key is not there, and the way out.
-pub(crate) async fn missing_key(
+/// Why this daemon does not send the hook. The URL is left out: it may hold a token.
+pub(super) fn not_allowed(context: &Context, point: HookPoint, hook: &Hook) -> Option<String> {
+    (!context.lockdown.allows_hook(&hook.url)).then(|| {
+        format!(
+            "spec.hooks.{point}.url is not allowed by this daemon: use another URL, or ask an administrator to add it with \
+             --allow-hook-url"
+        )
+    })
+}
+
+/// Why a hook could not be called now.
+pub(crate) async fn unusable(
+    context: &Context,
+    caller: &Caller,
+    namespace: &str,
+    point: HookPoint,
+    hook: &Hook,
+) -> Result<Option<UnusableHook>, CallError> {
+    let found = match not_allowed(context, point, hook) {
+        Some(message) => Some(("HookNotAllowed", message)),
+        None => {
+            let missing = missing_key(&context.client, caller, namespace, point, hook).await?;
+            missing.map(|message| ("HookSecretMissing", message))
+        }
+    };
+    Ok(found.map(|(reason, message)| UnusableHook { must_succeed: hook.must_succeed, reason, message }))
+}
+
+/// Why the hook's key cannot be read, and the way out.
+async fn missing_key(
     client: &kube::Client,
     caller: &Caller,
     namespace: &str,
@@ -82,9 +110,9 @@ pub(crate) async fn missing_key(
     }
 }
 
-/// Shows the first key that is missing, whether this member leads or not. Ends with the member.
+/// Shows the first hook that cannot be called, whether this member leads or not. Ends with the member.
 pub(crate) async fn look_after_keys(
-    client: kube::Client,
+    context: Arc<Context>,
     caller: Caller,
     namespace: String,
     mut targets: watch::Receiver<Target>,
@@ -97,8 +125,8 @@ pub(crate) async fn look_after_keys(
         hooks.sort_by_key(|(_, hook)| !hook.must_succeed);
         let first_missing = async {
             for (point, hook) in hooks {
-                if let Some(message) = missing_key(&client, &caller, &namespace, point, hook).await? {
-                    return Ok(Some(MissingKey { must_succeed: hook.must_succeed, message }));
+                if let Some(unusable) = unusable(&context, &caller, &namespace, point, hook).await? {
+                    return Ok(Some(unusable));
                 }
             }
             Ok::<_, CallError>(None)
@@ -106,7 +134,7 @@ pub(crate) async fn look_after_keys(
         let found = first_missing.await;
         let pause = if matches!(found, Ok(None)) { AGAIN } else { SOON };
         if let Ok(missing) = found {
-            amend(&progress, |progress| progress.missing_key = missing);
+            amend(&progress, |progress| progress.unusable_hook = missing);
         }
         if let Ok(Err(_)) = tokio::time::timeout(pause, targets.changed()).await {
             return;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flagship_k8s_api::{HookSettings, KeyRef};
+use flagship_k8s_api::{HookSettings, KeyRef, Lockdown};
 use flagship_node::Directive;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -13,7 +13,7 @@ use crate::payload::hooks::receiver::{Answer, Receiver};
 use crate::payload::hooks::signature;
 use crate::payload::promote::Run;
 use crate::payload::step::Next;
-use crate::payload::worker::tests::{Bench, GOOD, bench, target, until};
+use crate::payload::worker::tests::{Bench, GOOD, bench, bench_with, target, until};
 
 fn hooks(at: impl Fn(HookPoint) -> Option<Hook>) -> Target {
     let mut target = target(GOOD);
@@ -339,4 +339,28 @@ async fn the_loser_of_a_split_stops_retrying_after_promote() {
     assert!(bench.steps.before_demote(term(&bench), ResignReason::Superseded, &target).await);
     until("the delivery is cancelled", || !retries()).await;
     assert_eq!(receiver.events(), ["afterPromote"]);
+}
+
+#[tokio::test]
+async fn only_allowed_urls_are_called_and_no_redirect_leads_past_them() {
+    let (allowed, other) = (Receiver::start().await, Receiver::start().await);
+    let mut lockdown = Lockdown::default();
+    lockdown.hook_urls.push(allowed.url.split('?').next().unwrap().parse().unwrap());
+    let bench = bench_with(true, lockdown).await;
+    let fence =
+        |receiver: &Receiver| hooks(|point| (point == HookPoint::BeforePromote).then(|| receiver.hook()));
+    let over = CancellationToken::new();
+    let failure = async |target: &Target| {
+        bench.steps.keep_running(lead(&bench, false, target, &over), &mut None).await;
+        assert!(!written(&bench), "a fence that is not called has not fenced");
+        bench.steps.progress.borrow().hooks[&HookPoint::BeforePromote].clone()
+    };
+    let told = failure(&fence(&other)).await;
+    assert!(told.contains("--allow-hook-url") && !told.contains("hunter2"), "{told}");
+    assert!(other.received().is_empty());
+
+    allowed.answers([Answer::Elsewhere]);
+    assert!(failure(&fence(&allowed)).await.contains("redirects are not followed"));
+    assert_eq!(allowed.received().len(), 1);
+    run(&bench, false, &fence(&allowed), || written(&bench)).await;
 }

@@ -13,7 +13,7 @@ use crate::daemon::context::Context;
 use crate::daemon::tasks::amend;
 use crate::payload::connection::home;
 use crate::payload::discovery;
-use crate::payload::hooks::keys::{HOOK_SECRET_MISSING, missing_key};
+use crate::payload::hooks::keys::unusable;
 use crate::payload::progress::{Progress, Target, Validity};
 use crate::payload::step::reason;
 use crate::payload::working_state::record::Record;
@@ -94,9 +94,9 @@ impl Checks {
         // The only hook without which nothing would be written here.
         let point = HookPoint::BeforePromote;
         if let Some(hook) = target.settings.hooks.at(point).filter(|hook| hook.must_succeed) {
-            match missing_key(&self.context.client, &self.caller, &self.owner.namespace, point, hook).await {
+            match unusable(&self.context, &self.caller, &self.owner.namespace, point, hook).await {
                 Ok(None) => {}
-                Ok(Some(missing)) => return Err(Aborted::Invalid(HOOK_SECRET_MISSING, missing)),
+                Ok(Some(hook)) => return Err(Aborted::Invalid(hook.reason, hook.message)),
                 Err(error) => return Err(Aborted::Transient(error.to_string())),
             }
         }
