@@ -106,13 +106,13 @@ impl Witness {
         self.spawn(argv).await
     }
 
-    /// Starts it again for these fleets in place of its own.
+    /// Starts it again for these fleets in place of its own. Their members have to dial it.
     ///
     /// # Errors
     /// If it still runs.
     pub async fn start_again_for(&self, callsigns: &[String]) -> Result<u32> {
         let mut argv = self.argv.clone();
-        argv.retain(|argument| !argument.starts_with("--callsign="));
+        argv.retain(|argument| !argument.starts_with("--callsign=") && !argument.starts_with("--fleet="));
         for callsign in callsigns {
             argv.extend([format!("--callsign={callsign}"), format!("--name={callsign}={}", self.plan.name)]);
         }
