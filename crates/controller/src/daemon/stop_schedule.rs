@@ -115,6 +115,12 @@ impl StopSchedule {
         });
     }
 
+    /// Whether another member's trial has failed with one of these webhooks since.
+    pub(crate) fn is_in_doubt(&self, last: &Passed) -> bool {
+        let board = self.0.borrow();
+        last.called.all().filter_map(|webhook| board.failed_at.get(webhook)).any(|at| *at > last.began)
+    }
+
     /// Waits for [`AGAIN`], or until one of the member's webhooks has to be called.
     pub(crate) async fn pause(&self, last: &Passed) {
         let (mut board, latest) = (self.0.subscribe(), Instant::now() + AGAIN);

@@ -40,6 +40,8 @@ pub(crate) struct Trials {
     owner: Owner,
     enrolled: Option<Enrolled>,
     last: Option<Last>,
+    /// The last trial was the first to fail.
+    has_just_failed: bool,
 }
 
 struct Last {
@@ -51,7 +53,7 @@ struct Last {
 
 impl Trials {
     pub(crate) fn new(context: Arc<Context>, owner: Owner) -> Self {
-        Self { context, owner, enrolled: None, last: None }
+        Self { context, owner, enrolled: None, last: None, has_just_failed: false }
     }
 
     /// There is nothing to stop.
@@ -81,11 +83,14 @@ impl Trials {
         let (before, began) = (self.last.take(), Instant::now());
         // The other half of the time is for the pods.
         let patience = (pods_time(stop_grace) / 2).max(LEAST);
-        let (deletes, untried) = Urgency::Trial
+        // Until a failure is confirmed, the fleet counts on a stop that may not work.
+        let is_in_doubt = std::mem::take(&mut self.has_just_failed)
+            || before.as_ref().is_some_and(|before| schedule.is_in_doubt(&before.passed));
+        let (deletes, untried) = (if is_in_doubt { Urgency::Stop } else { Urgency::Trial })
             .scope(cluster.dry_run_deletes(&self.owner, inventory, patience))
             .await
             .map_err(|error| {
-                before.inspect(|before| schedule.failed(&before.passed));
+                self.has_just_failed = before.inspect(|before| schedule.failed(&before.passed)).is_some();
                 error.to_string()
             })?;
         let namespaces: BTreeSet<_> = inventory

@@ -24,6 +24,8 @@ use crate::replica::record::Claims;
 
 /// How long members wait for the process Lease at the start, to save a write each.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest that a watch which is behind gets before it is restarted.
+const MAX_PATIENCE: Duration = Duration::from_secs(80);
 /// How often abandoned process Leases are looked for.
 const SWEEP: Duration = Duration::from_secs(5);
 
@@ -179,11 +181,12 @@ impl Replicas {
 
     async fn watch(&self) -> Infallible {
         let (mut directory, mut has_warned) = (self.directory.subscribe(), false);
+        let mut patience = MAX_LAG;
         loop {
             let mut events =
                 watch_objects(self.leases.api.clone(), watcher::Config::default(), &self.leases.relist);
             let began = Instant::now();
-            let is_stale = |directory: &Directory| directory.lag() >= MAX_LAG && began.elapsed() >= MAX_LAG;
+            let is_stale = |directory: &Directory| directory.lag() >= MAX_LAG && began.elapsed() >= patience;
             loop {
                 let event = tokio::select! {
                     biased;
@@ -204,6 +207,9 @@ impl Replicas {
                 }
             }
             debug!("the watch on Leases is behind; restarting it");
+            // On a busy API server the list itself may be that slow, and has to get the time to finish.
+            patience =
+                if began.elapsed() < patience * 2 { (patience * 2).min(MAX_PATIENCE) } else { MAX_LAG };
         }
     }
 

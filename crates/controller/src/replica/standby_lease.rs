@@ -64,17 +64,17 @@ pub(crate) fn of(context: &Context, member: &Identity, caller: &Caller) -> Repli
 /// Whether another replica has just renewed it. [`look_out`] sees a new one up to two polls later, and a drain evicts the
 /// acting replica as soon as the new one is ready. Clock skew does little harm: the takeover itself is checked (E57).
 pub(crate) async fn is_fresh(mut lease: ReplicaLease) -> bool {
-    let claimed = is_claimed(&lease);
+    let claimed = is_claimed(&lease, was_just_renewed);
     let (is_read, claimed) = tokio::join!(lease.look(), claimed);
     (is_read && lease.is_held_by_another() && lease.seen.as_ref().is_some_and(was_just_renewed))
         || claimed.unwrap_or(false)
 }
 
-/// Whether another replica waits, or may.
+/// Whether another replica waits, or may. No clock is asked: a wrong "no" would stop the payload.
 pub(crate) async fn another_waits(mut lease: ReplicaLease) -> bool {
     !lease.look().await
         || lease.is_held_by_another()
-        || is_claimed(&lease).await.unwrap_or_else(|error| error.code() != 403)
+        || is_claimed(&lease, |_| true).await.unwrap_or_else(|error| error.code() != 403)
 }
 
 fn was_just_renewed(lease: &Lease) -> bool {
@@ -83,7 +83,10 @@ fn was_just_renewed(lease: &Lease) -> bool {
 }
 
 /// Asks whether another replica's process Lease says that it waits for the member.
-fn is_claimed(lease: &ReplicaLease) -> impl Future<Output = Result<bool, CallError>> + use<> {
+fn is_claimed(
+    lease: &ReplicaLease,
+    counts: fn(&Lease) -> bool,
+) -> impl Future<Output = Result<bool, CallError>> + use<> {
     let (api, caller) = (lease.api.clone(), lease.caller.clone());
     let (own, member) = (lease.holder.clone(), short_hash(&lease.name));
     async move {
@@ -91,7 +94,7 @@ fn is_claimed(lease: &ReplicaLease) -> impl Future<Output = Result<bool, CallErr
         let leases = caller.call_within(TIMEOUT, Verb::Get, api.list(&params)).await?;
         Ok(leases.iter().any(|lease| {
             !["", own.as_str()].contains(&holder(lease))
-                && was_just_renewed(lease)
+                && counts(lease)
                 && Claims::of(lease).is_some_and(|claims| claims.waits.contains_key(&member))
         }))
     }

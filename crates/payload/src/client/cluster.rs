@@ -183,7 +183,7 @@ impl Cluster {
         loop {
             let seat = if urgent { None } else { Some(self.throttle.seat().await) };
             // Before the permit, which is only good for a moment.
-            let urgency = if urgent { Urgency::Stop } else { Urgency::current() };
+            let urgency = if urgent { Urgency::Halt } else { Urgency::current() };
             let turn =
                 OptionFuture::from(self.shared.as_ref().map(|shared| Box::pin(shared.seat(urgency)))).await;
             let timeout = permit().await?;

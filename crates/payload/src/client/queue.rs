@@ -30,8 +30,10 @@ pub enum Urgency {
     Apply,
     /// What a member must store before it answers its fleet.
     Vote,
-    /// Stopping a payload.
+    /// A planned stop.
     Stop,
+    /// A stop with a deadline, after a lost lease.
+    Halt,
 }
 
 impl Urgency {
@@ -44,21 +46,22 @@ impl Urgency {
         URGENCY.try_with(|urgency| *urgency).unwrap_or(Self::Apply)
     }
 
-    /// A request starts only while fewer seats than this are taken, so some are always left for more urgent ones. One
-    /// payload uses at most 16 for an apply, and 64 for a stop.
-    fn seats(self) -> usize {
+    /// Whether a request may start while this many seats are taken, and this many of them by votes. Some are always left for
+    /// more urgent ones. Votes have their own: a member that cannot store one in time abstains.
+    fn has_room(self, taken: usize, votes: usize) -> bool {
         match self {
-            Self::Trial => 18,
-            Self::Status => 20,
-            Self::Apply => 24,
-            Self::Vote => 40,
-            Self::Stop => 64,
+            Self::Trial => taken < 18,
+            Self::Status => taken < 20,
+            Self::Apply => taken < 24,
+            Self::Vote => votes < 16,
+            Self::Stop => taken - votes < 32,
+            Self::Halt => taken - votes < 64,
         }
     }
 
     /// After this time a request gives up its seat. It then waits for a slow webhook, which must not hold up others.
     fn holds_for(self) -> Duration {
-        Duration::from_millis(if self == Self::Stop { 250 } else { 1000 })
+        Duration::from_millis(if matches!(self, Self::Halt | Self::Stop | Self::Trial) { 250 } else { 1000 })
     }
 }
 
@@ -69,8 +72,8 @@ pub(crate) struct Queue(Arc<Mutex<State>>);
 struct State {
     tickets: u64,
     waiting: BTreeMap<u64, Waiter>,
-    /// By ticket: whose it is, and when it expires.
-    seated: BTreeMap<u64, (Arc<str>, Instant)>,
+    /// By ticket: whose it is, what for, and when it expires.
+    seated: BTreeMap<u64, (Arc<str>, Urgency, Instant)>,
 }
 
 struct Waiter {
@@ -127,26 +130,27 @@ impl Queue {
 }
 
 impl State {
-    /// Hands out free seats: by urgency, then by the fleet's priority, then to the member that has the fewest.
+    /// Hands out free seats: by urgency, then by the fleet's priority, then to the member that has the fewest. Priority
+    /// does not order stops and votes, since every fleet has the same deadline for those.
     fn call_next(&mut self) {
         let now = Instant::now();
-        self.seated.retain(|_, (_, expires)| *expires > now);
+        self.seated.retain(|_, (.., expires)| *expires > now);
         loop {
             let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
-            self.seated.values().for_each(|(member, _)| *taken.entry(member).or_default() += 1);
-            let ranks = self.waiting.iter().map(|(ticket, waiter)| {
+            self.seated.values().for_each(|(member, ..)| *taken.entry(member).or_default() += 1);
+            let votes = self.seated.values().filter(|(_, urgency, _)| *urgency == Urgency::Vote).count();
+            let ranks = self.waiting.iter().filter_map(|(ticket, waiter)| {
                 let floor =
                     if now - waiter.since >= PROMOTED_AFTER { Urgency::Apply } else { Urgency::Trial };
-                let taken = taken.get(&*waiter.member).copied().unwrap_or_default();
-                (waiter.urgency.max(floor), waiter.priority, Reverse(taken), Reverse(*ticket))
+                let urgency = waiter.urgency.max(floor);
+                urgency.has_room(self.seated.len(), votes).then(|| {
+                    let priority = if urgency > Urgency::Apply { 0 } else { waiter.priority };
+                    (urgency, priority, Reverse(taken.get(&*waiter.member).copied()), Reverse(*ticket))
+                })
             });
-            let next = ranks.max().filter(|(urgency, ..)| self.seated.len() < urgency.seats());
-            let Some((ticket, waiter)) =
-                next.and_then(|(.., Reverse(ticket))| self.waiting.remove_entry(&ticket))
-            else {
-                return;
-            };
-            self.seated.insert(ticket, (waiter.member, now + waiter.urgency.holds_for()));
+            let next = ranks.max().and_then(|(.., Reverse(ticket))| self.waiting.remove_entry(&ticket));
+            let Some((ticket, waiter)) = next else { return };
+            self.seated.insert(ticket, (waiter.member, waiter.urgency, now + waiter.urgency.holds_for()));
             waiter.called.notify_one();
         }
     }
@@ -174,7 +178,7 @@ mod tests {
         let began = Instant::now();
         let request = async |_| {
             let _seat = queue.seat(member.into(), priority, urgency).await;
-            assert!(queue.lock().seated.len() <= Urgency::Stop.seats());
+            assert!(queue.lock().seated.len() <= 64 + 16);
             sleep(each).await;
         };
         futures::stream::iter(0..requests).for_each_concurrent(16, request).await;
@@ -205,11 +209,27 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stops_votes_and_important_fleets_pass_a_burst_of_applies() {
         for (priority, urgency, rounds) in
-            [(0, Urgency::Stop, 1), (0, Urgency::Vote, 1), (1, Urgency::Apply, 2)]
+            [(0, Urgency::Halt, 1), (0, Urgency::Stop, 2), (0, Urgency::Vote, 1), (1, Urgency::Apply, 2)]
         {
             let queue = Queue::default();
             let took = in_a_burst(&queue, 20, work(&queue, "a", priority, urgency, 16, FAST)).await;
             assert!(took <= FAST * rounds, "{urgency:?}: {took:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_stops_of_important_fleets_delay_no_other_stop_and_no_vote() {
+        for urgency in [Urgency::Halt, Urgency::Vote] {
+            let queue = Queue::default();
+            let large = join_all(
+                ["a", "b", "c", "d", "e"].map(|member| work(&queue, member, 9, Urgency::Halt, 5000, FAST)),
+            );
+            let small = async {
+                sleep(FAST).await;
+                work(&queue, "small", 0, urgency, 4, FAST).await
+            };
+            let took = tokio::select! { _ = large => panic!("it came last"), took = small => took };
+            assert!(took <= FAST * 3, "{urgency:?}: {took:?}");
         }
     }
 
