@@ -24,6 +24,16 @@ const OTHER_FILES: [&str; 6] = [
 ];
 /// Words of Kubernetes, a reason for hooks, and a hindrance that is only ever a warning.
 const OTHER_WORDS: &[&str] = &[
+    "Cluster",
+    "ClusterRole",
+    "ClusterRoleBinding",
+    "MutatingWebhookConfiguration",
+    "Namespaced",
+    "Role",
+    "RoleBinding",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
+    "ValidatingWebhookConfiguration",
     "ClusterIP",
     "LoadBalancer",
     "Local",
