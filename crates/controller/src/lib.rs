@@ -55,6 +55,7 @@ mod daemon {
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;
+    pub(crate) mod stop_backlog;
     pub(crate) mod stop_schedule;
     pub(crate) mod tasks;
     pub(crate) mod webhooks;

@@ -62,6 +62,8 @@ pub enum Input {
     ResumeCountdown(Duration),
     /// This process needed so long to start its node, and nobody renewed the lease meanwhile.
     JoinTook(Duration),
+    /// A stop after a lost lease may take this much longer than the stop grace, so successors have to wait for it (E136).
+    StopBacklog(Duration),
     /// This process or its machine stood still (clocks diverged, or a timer fired far too late).
     Froze,
     /// The promotion under this term went through: what fences has succeeded, or the payload ran. Nothing of older terms

@@ -27,7 +27,7 @@ pub use client::queue::{Seat, Urgency};
 pub use client::retry::Retries;
 pub use client::shared::{MemberApi, SharedApi};
 pub use client::sources::{Keys, PlanError, SourceError, keys_of_config_map, keys_of_secret};
-pub use delete::dry_run::TriedDelete;
+pub use delete::dry_run::{TriedDelete, TriedStop};
 pub use delete::kept::MoveEffects;
 pub use flagship_types::{Denied, Purpose, WritePermit};
 pub use inventory::entries::{Entry, Inventory};

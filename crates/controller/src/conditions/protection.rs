@@ -3,7 +3,7 @@
 
 use flagship_k8s_api::{ConditionType, Settings};
 use flagship_node::{MemberSnapshot, Snapshot, State};
-use flagship_types::{MemberName, Mode, Role};
+use flagship_types::{MemberName, Mode, Role, format_duration};
 
 use crate::api::lists::names;
 use crate::api::request::Reachability;
@@ -52,7 +52,16 @@ pub(crate) fn split_brain_protected(view: &View<'_>) -> Condition {
     if let Some(condition) = cannot_stop(view, snapshot) {
         return condition;
     }
-    beside_a_lost_replica(snapshot, view)
+    let mut condition = beside_a_lost_replica(snapshot, view);
+    if !view.progress.stop_backlog.is_zero() {
+        condition.message = format!(
+            "{}. This cluster's payloads are too many or too large to stop within spec.election.stopGrace, so a successor \
+             waits {} longer",
+            condition.message,
+            format_duration(view.progress.stop_backlog)
+        );
+    }
+    condition
 }
 
 /// In mode Quorum: a leader that was lost whole, as with its cluster, has left nobody who could stop its payload. From

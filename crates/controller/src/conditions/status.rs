@@ -41,10 +41,10 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
         lead_since: view.leader_since.filter(|_| leading).map(Time),
         members: view.snapshot.map(|snapshot| members(snapshot, view)).unwrap_or_default(),
         member_counts: view.snapshot.map(counts),
-        worst_case_failover_seconds: view
-            .snapshot
-            .zip(view.settings)
-            .and_then(|(snapshot, settings)| worst_case::of(snapshot, settings, view.other_fleets)),
+        worst_case_failover_seconds: view.snapshot.zip(view.settings).and_then(|(snapshot, settings)| {
+            let promised = view.promised_grace.unwrap_or_default().saturating_sub(snapshot.config.stop_grace);
+            worst_case::of(snapshot, settings, view.other_fleets, promised.max(view.progress.stop_backlog))
+        }),
         inventory: view.progress.inventory.clone(),
         kept: view.progress.kept.clone(),
         job_runs: view.progress.job_runs.clone(),

@@ -80,6 +80,7 @@ impl Scene {
         let noon = "2026-01-02T12:03:11Z".parse().unwrap();
         let member = &"newyork".parse().unwrap();
         picture(&View {
+            promised_grace: None,
             other_fleets: (0, 0),
             commands: Commands { member, namespace: "shop", daemon_namespace: None },
             member,

@@ -1,5 +1,7 @@
 //! Everything that is known of a member when its status is written.
 
+use std::time::Duration;
+
 use flagship_k8s_api::{FieldError, HistoryEntry, OrderAnswer, Settings};
 use flagship_node::Snapshot;
 use flagship_types::{Instant, MemberName, Role};
@@ -41,6 +43,8 @@ pub(crate) struct View<'a> {
     pub generation: Option<i64>,
     /// How many other members the daemon has, and how many objects their payloads have.
     pub other_fleets: (usize, usize),
+    /// The stop grace that this member has promised the leader, as a voter.
+    pub promised_grace: Option<Duration>,
     /// The settings in use; `None` if there never were usable ones.
     pub settings: Option<&'a Settings>,
     /// `None` while no node runs.

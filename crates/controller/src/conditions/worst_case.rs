@@ -41,6 +41,7 @@ pub(crate) fn of(
     snapshot: &Snapshot,
     settings: &Settings,
     other_fleets: (usize, usize),
+    stop_backlog: Duration,
 ) -> Option<WorstCaseStatus> {
     let leader = snapshot.leader.as_ref()?;
     let others: Vec<&MemberSnapshot> = (snapshot.members.iter())
@@ -58,7 +59,9 @@ pub(crate) fn of(
         one_observer: others.len() == 1,
         rtt: snapshot.members.iter().filter_map(|member| member.rtt).max().unwrap_or(RTT_STEP),
     };
-    let crash = crash(circumstances, &snapshot.config) + queueing(other_fleets);
+    let stop_grace = snapshot.config.stop_grace.saturating_add(stop_backlog).min(FleetConfig::LONGEST);
+    let config = FleetConfig { stop_grace, ..snapshot.config.clone() };
+    let crash = crash(circumstances, &config) + queueing(other_fleets);
     Some(WorstCaseStatus { crash: seconds(crash), announced_restart: seconds(crash + AWAY_GRACE) })
 }
 
@@ -146,7 +149,7 @@ mod tests {
     fn who_is_there_counts() {
         let mut fleet = snapshot();
         let says = |fleet: &Snapshot| {
-            of(fleet, &settings(), (0, 0)).map(|worst| (worst.crash, worst.announced_restart))
+            of(fleet, &settings(), (0, 0), Duration::ZERO).map(|worst| (worst.crash, worst.announced_restart))
         };
         assert_eq!(says(&fleet), None, "nobody else");
         fleet.members.push(peer("sheffield", State::Alive));
@@ -165,13 +168,14 @@ mod tests {
     #[test]
     fn without_a_majority_or_with_witnesses_only_nobody_takes_over() {
         let mut fleet = snapshot();
-        let says = |fleet: &Snapshot| of(fleet, &settings(), (0, 0)).map(|worst| worst.crash);
+        let says = |fleet: &Snapshot| of(fleet, &settings(), (0, 0), Duration::ZERO).map(|worst| worst.crash);
         fleet.config = quorum();
         let witness = MemberSnapshot { role: Some(Role::Witness), ..peer("witness", State::Alive) };
         fleet.members.push(witness);
         assert_eq!(says(&fleet), None, "a witness never leads");
         fleet.members.push(peer("sheffield", State::Alive));
         assert_eq!(says(&fleet), Some(21));
+        assert_eq!(of(&fleet, &settings(), (0, 0), ms(8_000)).unwrap().crash, 29, "with a backlog of stops");
         fleet.members[1].state = State::Down;
         assert_eq!(says(&fleet), None, "one of three voters is no majority");
     }

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::daemon::callsigns::Callsigns;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
+use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::stop_schedule::StopSchedule;
 
 /// What a daemon that ends asks the others to wait for it, the default of the Away announcement.
@@ -50,6 +51,7 @@ pub(crate) struct Context {
     pub relist: Relist,
     pub api: SharedApi,
     pub capacity: Capacity,
+    pub stop_backlog: StopBacklog,
     pub stop_schedule: StopSchedule,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,

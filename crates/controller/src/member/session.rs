@@ -6,7 +6,7 @@ use std::time::Duration;
 use flagship_k8s_api::{Destination, MultiCluster, MultiClusterStatus};
 use flagship_node::NodeEvent;
 use flagship_payload::{ApiError, Check, Cluster, Endings, IGNORE_PREFLIGHT_ANNOTATION, Inventory};
-use flagship_types::{Instant as BootInstant, Term};
+use flagship_types::{Instant as BootInstant, Term, parse_duration};
 use jiff::Timestamp;
 use kube::{Api, ResourceExt as _};
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
@@ -234,6 +234,8 @@ impl Session {
             member: &self.identity.member,
             generation,
             other_fleets: self.context.api.member(&self.identity.owner()).others(),
+            promised_grace: (self.object.borrow().status.as_ref())
+                .and_then(|status| parse_duration(status.vote.as_ref()?.stop_grace.as_deref()?).ok()),
             settings: member.map(|member| &member.settings),
             snapshot: snapshot.as_deref(),
             progress: &progress,

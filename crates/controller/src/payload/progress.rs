@@ -114,6 +114,8 @@ pub(crate) struct Progress {
     pub unmanaged: Option<String>,
     /// Mode Quorum: whether the payload could be stopped.
     pub stops: Stops,
+    /// Mode Quorum: how much longer than the stop grace the daemon may need to stop all its payloads.
+    pub stop_backlog: Duration,
     /// For each other member than the leader whose payload is known: whether it differs from the leader's.
     pub payload_differs: BTreeMap<MemberName, bool>,
     /// The current directive is fully carried out.

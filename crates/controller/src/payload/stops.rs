@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions, short_hash};
-use flagship_node::NodeHandle;
-use flagship_payload::{Cluster, Inventory, Owner, Tracker, TriedDelete, Urgency};
+use flagship_node::{Command, ElectionInput, NodeHandle};
+use flagship_payload::{Cluster, Inventory, Owner, Tracker, TriedDelete, TriedStop, Urgency};
 use flagship_types::quorum::pods_time;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
@@ -18,6 +18,7 @@ use tracing::debug;
 use crate::api::request::{Caller, Verb};
 use crate::daemon::context::Context;
 use crate::daemon::planted::{self, PlantedBug};
+use crate::daemon::stop_backlog::Counted;
 use crate::daemon::stop_schedule::{AGAIN, Enrolled, Passed};
 use crate::daemon::tasks::amend;
 use crate::daemon::webhooks::{Called, Webhook};
@@ -39,6 +40,7 @@ pub(crate) struct Trials {
     context: Arc<Context>,
     owner: Owner,
     enrolled: Option<Enrolled>,
+    counted: Option<Counted>,
     last: Option<Last>,
     /// The last trial was the first to fail.
     has_just_failed: bool,
@@ -53,12 +55,12 @@ struct Last {
 
 impl Trials {
     pub(crate) fn new(context: Arc<Context>, owner: Owner) -> Self {
-        Self { context, owner, enrolled: None, last: None, has_just_failed: false }
+        Self { context, owner, enrolled: None, counted: None, last: None, has_just_failed: false }
     }
 
     /// There is nothing to stop.
     pub(crate) fn rest(&mut self) {
-        (self.enrolled, self.last) = (None, None);
+        (self.enrolled, self.counted, self.last) = (None, None, None);
     }
 
     /// Returns why something could not be tried, if that is so.
@@ -73,6 +75,8 @@ impl Trials {
     ) -> Result<Option<String>, String> {
         let schedule = self.context.stop_schedule.clone();
         self.enrolled.get_or_insert_with(|| schedule.enrol());
+        // A guess, until a trial has found the pods.
+        self.counted.get_or_insert_with(|| self.context.stop_backlog.count(inventory.iter().count()));
         if let Some(last) = &self.last
             && (&last.inventory, last.stop_grace) == (inventory, stop_grace)
             && !schedule.claim(&last.passed)
@@ -86,13 +90,15 @@ impl Trials {
         // Until a failure is confirmed, the fleet counts on a stop that may not work.
         let is_in_doubt = std::mem::take(&mut self.has_just_failed)
             || before.as_ref().is_some_and(|before| schedule.is_in_doubt(&before.passed));
-        let (deletes, untried) = (if is_in_doubt { Urgency::Stop } else { Urgency::Trial })
-            .scope(cluster.dry_run_deletes(&self.owner, inventory, patience))
-            .await
-            .map_err(|error| {
-                self.has_just_failed = before.inspect(|before| schedule.failed(&before.passed)).is_some();
-                error.to_string()
-            })?;
+        let TriedStop { deletes, objects, untried, .. } =
+            (if is_in_doubt { Urgency::Stop } else { Urgency::Trial })
+                .scope(cluster.dry_run_deletes(&self.owner, inventory, patience))
+                .await
+                .map_err(|error| {
+                    self.has_just_failed = before.inspect(|before| schedule.failed(&before.passed)).is_some();
+                    error.to_string()
+                })?;
+        self.counted = Some(self.context.stop_backlog.count(objects));
         let namespaces: BTreeSet<_> = inventory
             .iter()
             .map(|(id, _)| &id.namespace)
@@ -150,6 +156,27 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
             "an earlier process of the daemon tried in vain, and this one has yet to try".into(),
         ),
         false => Stops::NotAsked,
+    }
+}
+
+/// Has the voters wait longer while this daemon has more to stop than fits into the stop grace (E136).
+pub(crate) async fn announce_backlog(
+    context: Arc<Context>,
+    node: NodeHandle,
+    progress: watch::Sender<Progress>,
+) {
+    let mut told = Duration::ZERO;
+    loop {
+        let (snapshot, has_payload) = (node.snapshot(), !progress.borrow().inventory.is_empty());
+        let backlog = match snapshot.quorum && has_payload {
+            true => context.stop_backlog.beyond(snapshot.config.stop_grace),
+            false => Duration::ZERO,
+        };
+        if std::mem::replace(&mut told, backlog) != backlog {
+            node.tell(Command::Election(ElectionInput::StopBacklog(backlog))).await;
+            amend(&progress, |progress| progress.stop_backlog = backlog);
+        }
+        tokio::time::sleep(SOON).await;
     }
 }
 

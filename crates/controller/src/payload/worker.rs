@@ -20,7 +20,7 @@ use crate::payload::progress::{Activity, Progress, Target};
 use crate::payload::promote::Run;
 use crate::payload::serving::monitor;
 use crate::payload::step::{Next, Steps};
-use crate::payload::stops::{Trials, try_to_stop};
+use crate::payload::stops::{Trials, announce_backlog, try_to_stop};
 use crate::payload::upkeep::Upkeep;
 use crate::payload::warmth::keep_warm;
 use crate::payload::working_state;
@@ -65,6 +65,8 @@ impl PayloadWorker {
             tracker,
             steps.progress.clone(),
         );
+        let backlog =
+            announce_backlog(Arc::clone(&steps.context), steps.node.clone(), steps.progress.clone());
         let (context, namespace) = (Arc::clone(&steps.context), steps.owner.namespace.clone());
         let keys = look_after_keys(
             context,
@@ -86,6 +88,7 @@ impl PayloadWorker {
                 () = state => {}
                 () = deliver => {}
                 () = stops => {}
+                () = backlog => {}
                 () = warmth => {}
                 () = keys => {}
             }

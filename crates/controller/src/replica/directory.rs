@@ -188,13 +188,14 @@ impl Directory {
 
     /// Whether another replica should take a free member, so that one process Lease stands for all. `was_held`: this one
     /// has waited for it. Then the newer replica is preferred, as a rolling update ends the older one next.
-    pub(super) fn prefers_another(&self, standby_lease: &str, was_held: bool) -> bool {
+    /// `acts`: this one has members.
+    pub(super) fn prefers_another(&self, standby_lease: &str, was_held: bool, acts: bool) -> bool {
         let member = &short_hash(standby_lease);
         let Some(own) = self.trusted() else { return false };
         self.others().filter(|(_, entry, _)| self.is_recent(entry, ALIVE)).any(|(name, _, claims)| {
             match was_held {
-                true => claims.waits.contains_key(member) && (claims.acts || *name > own.name),
-                false => !claims.is_ending && (claims.acts || *name < own.name),
+                true => !acts && claims.waits.contains_key(member) && (claims.acts || *name > own.name),
+                false => !claims.is_ending && (claims.acts, &own.name) > (acts, name),
             }
         })
     }

@@ -112,8 +112,9 @@ fn a_waiting_replica_ages_with_time_but_not_with_an_outage() {
 #[test]
 fn free_members_are_not_left_to_a_replica_that_ends_or_is_dead() {
     let mut namespace = Namespace::new();
-    let prefers =
-        |namespace: &Namespace| [false, true].map(|held| namespace.directory.prefers_another(STANDBY, held));
+    let prefers = |namespace: &Namespace| {
+        [false, true].map(|held| namespace.directory.prefers_another(STANDBY, held, false))
+    };
     namespace.write("replica.3", "first", Some(waiting()));
     assert_eq!(prefers(&namespace), [true, false]);
     namespace.write("replica.3", "first", Some(Claims { acts: true, is_ending: true, ..Claims::default() }));
@@ -122,4 +123,22 @@ fn free_members_are_not_left_to_a_replica_that_ends_or_is_dead() {
     assert_eq!(prefers(&namespace), [false, true]);
     namespace.pass(6, true);
     assert_eq!(prefers(&namespace), [false, false]);
+}
+
+#[test]
+fn a_new_member_goes_to_the_replica_that_acts_and_of_two_to_the_older() {
+    for (name, other_acts, acts, defers) in [
+        ("replica.3", true, true, true),
+        ("replica.7", true, true, false),
+        ("replica.3", false, true, false),
+        ("replica.7", true, false, true),
+    ] {
+        let mut namespace = Namespace::new();
+        namespace.write(name, "other", Some(Claims { acts: other_acts, ..Claims::default() }));
+        assert_eq!(
+            namespace.directory.prefers_another(STANDBY, false, acts),
+            defers,
+            "{name} {other_acts} {acts}"
+        );
+    }
 }

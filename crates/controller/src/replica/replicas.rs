@@ -116,6 +116,11 @@ impl Replicas {
         *self.acting.borrow()
     }
 
+    /// Whether another replica acts for some member.
+    pub(super) fn waits(&self) -> bool {
+        !self.claims.borrow().waits.is_empty()
+    }
+
     /// Counts a member as served by this process until the result is dropped.
     pub(super) fn act(self: &Arc<Self>) -> impl Drop + use<> {
         self.count(1);

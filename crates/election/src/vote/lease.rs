@@ -100,7 +100,8 @@ impl Election {
     fn renew_lease(&mut self, term: Term) {
         let now = self.now;
         let Some(config) = self.quorum().or(self.quorum_to_be()) else { return };
-        let (lease, stop_grace, config) = (config.lease, config.stop_grace, config.version);
+        let stop_grace = config.stop_grace.saturating_add(self.stop_backlog).min(FleetConfig::LONGEST);
+        let (lease, config) = (config.lease, config.version);
         if let Some(next) = self.lease.next.filter(|next| *next > now) {
             return self.wake(next);
         }

@@ -183,14 +183,18 @@ impl Cluster {
         loop {
             let seat = if urgent { None } else { Some(self.throttle.seat().await) };
             // Before the permit, which is only good for a moment.
-            let urgency = if urgent { Urgency::Halt } else { Urgency::current() };
+            let urgency = Urgency::current().unwrap_or(if urgent { Urgency::Halt } else { Urgency::Apply });
             let turn =
                 OptionFuture::from(self.shared.as_ref().map(|shared| Box::pin(shared.seat(urgency)))).await;
             let timeout = permit().await?;
             let mut pause = None;
             // Boxed, or debug builds overflow their stack with nested copies of it.
             let attempt = Box::pin(request()).inspect_err(|error| pause = retries.pause_after(error));
+            let sent = tokio::time::Instant::now();
             let answer = self.call_within(timeout, verb, &what, attempt).await;
+            if let (Some(shared), Verb::Get | Verb::List, Ok(_)) = (&self.shared, verb, &answer) {
+                shared.queue().note_read(sent.elapsed());
+            }
             let code = answer.as_ref().err().map(ApiError::code);
             if code == Some(429) {
                 self.throttle.lower();
@@ -215,10 +219,11 @@ impl Cluster {
         let mut under_way = vec![Box::pin(request())];
         loop {
             let again = async {
-                match self.ask_again {
-                    Some(time) => tokio::time::sleep(time).await,
-                    None => std::future::pending().await,
-                }
+                let Some(time) = self.ask_again else { return std::future::pending().await };
+                tokio::time::sleep(time).await;
+                // Copies would only add to the load of an API server that is slow for all.
+                let patience = self.shared.as_ref().map(|shared| shared.queue().patience());
+                tokio::time::sleep(patience.unwrap_or_default().saturating_sub(time)).await;
             };
             tokio::select! {
                 biased;

@@ -2,7 +2,7 @@
 //! starving what is more urgent. Lease requests never wait here.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +13,14 @@ use tokio::time::{Instant, timeout};
 const RECHECK: Duration = Duration::from_millis(125);
 /// After this time, status writes and trials compete as equals with applies, so a long burst cannot starve them.
 const PROMOTED_AFTER: Duration = Duration::from_secs(5);
+/// The API server's pace is the median time of this many reads, of those that were answered within [`READS_COUNT_FOR`].
+const READS: usize = 15;
+const READS_COUNT_FOR: Duration = Duration::from_secs(5);
+/// With slower reads the API server counts as busy: more requests at once would only delay the Leases.
+const BUSY: Duration = Duration::from_millis(50);
+/// On a busy API server a write takes up to this many times as long as a read, without any webhook.
+const WRITE_IN_READS: u32 = 10;
+const MAX_PATIENCE: Duration = Duration::from_secs(3);
 
 tokio::task_local! {
     static URGENCY: Urgency;
@@ -42,24 +50,25 @@ impl Urgency {
         URGENCY.scope(self, Box::pin(work))
     }
 
-    pub(crate) fn current() -> Self {
-        URGENCY.try_with(|urgency| *urgency).unwrap_or(Self::Apply)
+    pub(crate) fn current() -> Option<Self> {
+        URGENCY.try_with(|urgency| *urgency).ok()
     }
 
     /// Whether a request may start while this many seats are taken, and this many of them by votes. Some are always left for
     /// more urgent ones. Votes have their own: a member that cannot store one in time abstains.
-    fn has_room(self, taken: usize, votes: usize) -> bool {
+    fn has_room(self, taken: usize, votes: usize, is_busy: bool) -> bool {
         match self {
             Self::Trial => taken < 18,
             Self::Status => taken < 20,
             Self::Apply => taken < 24,
             Self::Vote => votes < 16,
-            Self::Stop => taken - votes < 32,
-            Self::Halt => taken - votes < 64,
+            Self::Stop => taken - votes < if is_busy { 25 } else { 32 },
+            Self::Halt => taken - votes < if is_busy { 28 } else { 64 },
         }
     }
 
-    /// After this time a request gives up its seat. It then waits for a slow webhook, which must not hold up others.
+    /// After this time a request gives up its seat, unless the API server is slow for all. It then waits for a slow webhook,
+    /// which must not hold up others.
     fn holds_for(self) -> Duration {
         Duration::from_millis(if matches!(self, Self::Halt | Self::Stop | Self::Trial) { 250 } else { 1000 })
     }
@@ -72,8 +81,11 @@ pub(crate) struct Queue(Arc<Mutex<State>>);
 struct State {
     tickets: u64,
     waiting: BTreeMap<u64, Waiter>,
-    /// By ticket: whose it is, what for, and when it expires.
+    /// By ticket: whose it is, what for, and since when.
     seated: BTreeMap<u64, (Arc<str>, Urgency, Instant)>,
+    /// When the latest reads were answered, and how long they took. No admission webhook delays a read, so these tell a busy
+    /// API server from a slow webhook.
+    reads: VecDeque<(Instant, Duration)>,
 }
 
 struct Waiter {
@@ -124,17 +136,37 @@ impl Queue {
         seat
     }
 
+    pub(crate) fn note_read(&self, took: Duration) {
+        let reads = &mut self.lock().reads;
+        reads.push_front((Instant::now(), took));
+        reads.truncate(READS);
+    }
+
+    /// How long a request may take now only because the API server is busy.
+    pub(crate) fn patience(&self) -> Duration {
+        self.lock().patience()
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl State {
+    /// Zero unless the API server is busy. A few slow reads, as of one kind with a conversion webhook, do not count.
+    fn patience(&self) -> Duration {
+        let recent = self.reads.iter().filter(|(at, _)| at.elapsed() < READS_COUNT_FOR);
+        let mut times: Vec<_> = recent.map(|(_, took)| *took).collect();
+        times.sort_unstable_by_key(|took| Reverse(*took));
+        let median = times.get(READS / 2).filter(|median| **median > BUSY);
+        median.map_or(Duration::ZERO, |median| (*median * WRITE_IN_READS).min(MAX_PATIENCE))
+    }
+
     /// Hands out free seats: by urgency, then by the fleet's priority, then to the member that has the fewest. Priority
     /// does not order stops and votes, since every fleet has the same deadline for those.
     fn call_next(&mut self) {
-        let now = Instant::now();
-        self.seated.retain(|_, (.., expires)| *expires > now);
+        let (now, patience) = (Instant::now(), self.patience());
+        self.seated.retain(|_, (_, urgency, since)| now - *since < urgency.holds_for().max(patience));
         loop {
             let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
             self.seated.values().for_each(|(member, ..)| *taken.entry(member).or_default() += 1);
@@ -143,14 +175,14 @@ impl State {
                 let floor =
                     if now - waiter.since >= PROMOTED_AFTER { Urgency::Apply } else { Urgency::Trial };
                 let urgency = waiter.urgency.max(floor);
-                urgency.has_room(self.seated.len(), votes).then(|| {
+                urgency.has_room(self.seated.len(), votes, !patience.is_zero()).then(|| {
                     let priority = if urgency > Urgency::Apply { 0 } else { waiter.priority };
                     (urgency, priority, Reverse(taken.get(&*waiter.member).copied()), Reverse(*ticket))
                 })
             });
             let next = ranks.max().and_then(|(.., Reverse(ticket))| self.waiting.remove_entry(&ticket));
             let Some((ticket, waiter)) = next else { return };
-            self.seated.insert(ticket, (waiter.member, waiter.urgency, now + waiter.urgency.holds_for()));
+            self.seated.insert(ticket, (waiter.member, waiter.urgency, now));
             waiter.called.notify_one();
         }
     }
@@ -253,6 +285,44 @@ mod tests {
             let took = tokio::select! { _ = large => panic!("it came last"), took = small => took };
             assert!(took <= limit, "{took:?}");
         }
+    }
+
+    /// The API server answers 100 requests a second, in turn. A Lease request waits behind all that are under way.
+    #[tokio::test(start_paused = true)]
+    async fn a_hundred_stops_leave_a_slow_api_server_time_for_the_leases() {
+        let (queue, server) = (Queue::default(), tokio::sync::Mutex::new(()));
+        let request = async || {
+            let (began, _turn) = (Instant::now(), server.lock().await);
+            sleep(Duration::from_millis(10)).await;
+            began.elapsed()
+        };
+        let stop = async |member: usize| {
+            let read = async |_| {
+                let _seat = queue.seat(member.to_string().into(), 0, Urgency::Halt).await;
+                queue.note_read(request().await);
+            };
+            futures::stream::iter(0..20).for_each_concurrent(4, read).await;
+        };
+        let mut slowest = Duration::ZERO;
+        let renew = async {
+            loop {
+                sleep(Duration::from_millis(500)).await;
+                slowest = slowest.max(request().await);
+            }
+        };
+        tokio::select! { _ = join_all((0..100).map(stop)) => {}, () = renew => {} }
+        assert!(!slowest.is_zero() && slowest < Duration::from_millis(500), "{slowest:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_many_recent_slow_reads_make_the_api_server_count_as_busy() {
+        let queue = Queue::default();
+        (0..READS / 2).for_each(|_| queue.note_read(Duration::from_secs(9)));
+        assert_eq!(queue.patience(), Duration::ZERO);
+        queue.note_read(Duration::from_millis(200));
+        assert_eq!(queue.patience(), Duration::from_secs(2));
+        sleep(READS_COUNT_FOR).await;
+        assert_eq!(queue.patience(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

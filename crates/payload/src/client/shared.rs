@@ -72,6 +72,10 @@ impl MemberApi {
         self.shared.queue.seat(Arc::clone(&self.member), priority, urgency).await
     }
 
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.shared.queue
+    }
+
     pub(crate) fn catalog(&self) -> &Coalesced<Catalog> {
         &self.shared.catalog
     }

@@ -54,6 +54,18 @@ impl TriedDelete {
     }
 }
 
+/// A stop that was tried.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct TriedStop {
+    /// One delete for each set of identical replicas.
+    pub deletes: Vec<TriedDelete>,
+    /// How many objects a real stop would delete before its deadline.
+    pub objects: usize,
+    /// Why something could not be tried.
+    pub untried: Option<String>,
+}
+
 impl Cluster {
     /// [`Self::dry_run_stop`] for the MultiCluster whose label the inventory's objects carry.
     ///
@@ -91,7 +103,7 @@ impl Cluster {
         inventory: &Inventory,
         patience: Duration,
     ) -> Result<Option<String>, ApiError> {
-        Ok(self.dry_run_deletes(owner, inventory, patience).await?.1)
+        Ok(self.dry_run_deletes(owner, inventory, patience).await?.untried)
     }
 
     /// [`Self::dry_run_stop`], and what it has tried.
@@ -103,11 +115,13 @@ impl Cluster {
         owner: &Owner,
         inventory: &Inventory,
         patience: Duration,
-    ) -> Result<(Vec<TriedDelete>, Option<String>), ApiError> {
+    ) -> Result<TriedStop, ApiError> {
         let catalog = self.catalog().await?;
         let mut classes = BTreeSet::new();
         let mut targets = Vec::new();
-        for (id, live) in Box::pin(self.deleted_by_stop(owner, inventory)).await? {
+        let found = Box::pin(self.deleted_by_stop(owner, inventory)).await?;
+        let objects = found.len();
+        for (id, live) in found {
             let entry = inventory.get(&id);
             if live.deletion_timestamp.is_none()
                 && (entry.is_some() || classes.insert(admission_class(&id, &live)))
@@ -136,7 +150,8 @@ impl Cluster {
             None => {
                 let tried =
                     |target: Target| TriedDelete::new(target.resource, target.id.namespace, target.labels);
-                Ok((targets.into_iter().map(tried).collect(), untried.into_iter().next()))
+                let deletes = targets.into_iter().map(tried).collect();
+                Ok(TriedStop { deletes, objects, untried: untried.into_iter().next() })
             }
         }
     }

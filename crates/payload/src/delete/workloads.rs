@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::client::cluster::{CONCURRENCY, concurrently};
+use crate::client::queue::Urgency;
 use crate::delete::deletion::{Deletion, FIRST_PAUSE, Look};
 use crate::delete::operated::{Operand, Operated};
 use crate::delete::unblock;
@@ -426,6 +427,14 @@ impl<'a> Chain<'a> {
 
     /// Reads how everything is now, new objects of old owners included.
     async fn look_again(&mut self, owner: &Owner) -> Result<(), ApiError> {
+        // What is known was told to end, so other payloads' deletes go first. Custom resources' pods are not known yet.
+        match self.deletion.pods.is_some() && self.operated.is_empty() {
+            true => Urgency::Stop.scope(self.read_all(owner)).await,
+            false => self.read_all(owner).await,
+        }
+    }
+
+    async fn read_all(&mut self, owner: &Owner) -> Result<(), ApiError> {
         let roots: Vec<ObjectId> = self
             .links
             .values()

@@ -34,7 +34,7 @@ impl Cluster {
         if demands.is_empty() {
             return Ok(Vec::new());
         }
-        let is_periodic = Urgency::current() == Urgency::Trial && !others.is_empty();
+        let is_periodic = Urgency::current() == Some(Urgency::Trial) && !others.is_empty();
         let mut age = if is_periodic { MAX_AGE } else { Duration::ZERO };
         let picture = share.map(|share| &*share.picture);
         let (nodes, mut found) = loop {

@@ -2,6 +2,7 @@
 
 mod invalid_spec;
 mod process_lease;
+mod stop_backlog;
 mod takeover;
 mod vanished;
 mod watches;
@@ -42,8 +43,19 @@ impl Scenario {
 
     /// With this many other members in each cluster.
     fn among(neighbours: usize, seed: u64, clusters: usize, quorum: bool, spec: Value) -> Self {
+        Self::with_pods(1, neighbours, seed, clusters, quorum, spec)
+    }
+
+    fn with_pods(
+        pods: usize,
+        neighbours: usize,
+        seed: u64,
+        clusters: usize,
+        quorum: bool,
+        spec: Value,
+    ) -> Self {
         virt::enter(seed);
-        let payload = Payload { pods: 1, grace_seconds: 30, ends_in_ms: 500, ..Payload::default() };
+        let payload = Payload { pods, grace_seconds: 30, ends_in_ms: 500, ..Payload::default() };
         let (name, spec) = ("scenario".to_owned(), Some(spec));
         let plan =
             Plan { name, clusters, replicas: 2, neighbours, quorum, payload, spec, faults: Vec::new() };

@@ -109,9 +109,10 @@ impl ReplicaLease {
         let Some((replicas, standby_lease)) = self.replicas.as_ref().zip(self.delegates.as_ref()) else {
             return false;
         };
-        let was_held = self.elsewhere.borrow().is_some();
+        let (was_held, acts) = (self.elsewhere.borrow().is_some(), replicas.acting() > 0);
+        // The replica that has the first member may not have a process Lease yet. A new member has no payload to lose.
+        let joins_others = self.seen.is_none() && !was_held && !acts && replicas.waits();
         free_for < COURTESY
-            && replicas.acting() == 0
-            && replicas.directory.borrow().prefers_another(standby_lease, was_held)
+            && (joins_others || replicas.directory.borrow().prefers_another(standby_lease, was_held, acts))
     }
 }
