@@ -179,6 +179,7 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
         relist: Default::default(),
         api: Default::default(),
         capacity: Default::default(),
+        shares: Default::default(),
         stop_backlog: Default::default(),
         stop_schedule: Default::default(),
         shutdown,

@@ -55,6 +55,7 @@ mod daemon {
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;
+    pub(crate) mod shares;
     pub(crate) mod stop_backlog;
     pub(crate) mod stop_schedule;
     pub(crate) mod tasks;
@@ -117,6 +118,7 @@ mod payload {
     pub(crate) mod upkeep;
     pub(crate) mod volumes;
     pub(crate) mod warmth;
+    pub(crate) mod watches;
     pub(crate) mod worker;
     pub(crate) mod working_state;
     pub(crate) mod write_permit;

@@ -1,6 +1,7 @@
 //! `spec.serviceRef`: where a Service of type LoadBalancer says that others reach this member. A watch follows it; what
 //! was once known is kept for as long as the Service says nothing better.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::ServiceKey;
@@ -11,10 +12,11 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client};
 use tokio::sync::watch;
-use tracing::{Instrument, debug};
+use tracing::debug;
 
 use crate::api::lists;
 use crate::api::watches::watch_objects;
+use crate::daemon::context::Context;
 use crate::daemon::relist::Relist;
 use crate::daemon::tasks::{AbortOnDrop, tell};
 
@@ -68,20 +70,23 @@ pub(crate) struct Sight {
     looked: bool,
 }
 
-/// A Service that is watched. Ends with this value.
+/// A Service that is watched, once for all members that name it. Ends with the last of these.
 pub(crate) struct ServiceWatch {
     watched: Watched,
     sight: watch::Receiver<Sight>,
     /// What was read of it last.
     last: Sight,
-    _task: AbortOnDrop,
+    _shared: Arc<(watch::Receiver<Sight>, AbortOnDrop)>,
 }
 
 impl ServiceWatch {
-    pub(crate) fn start(client: Client, watched: Watched, relist: Relist) -> Self {
-        let (sender, sight) = watch::channel(Sight::default());
-        let task = tokio::spawn(follow(client, watched.clone(), relist, sender).in_current_span());
-        Self { watched, sight, last: Sight::default(), _task: AbortOnDrop(task) }
+    pub(crate) fn start(context: &Context, watched: Watched) -> Self {
+        let shared = context.shares.get(format!("{watched:?}"), || {
+            let (sender, sight) = watch::channel(Sight::default());
+            let task = follow(context.client.clone(), watched.clone(), context.relist.clone(), sender);
+            (sight, AbortOnDrop(tokio::spawn(task)))
+        });
+        Self { watched, sight: shared.0.clone(), last: Sight::default(), _shared: shared }
     }
 
     pub(crate) fn watched(&self) -> &Watched {

@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::fixtures::{Joins, context, refuses_to_join};
 use crate::fixtures::{Services, put, refusal, service, service_api};
 
 fn watched() -> Watched {
@@ -149,7 +150,8 @@ async fn next(watch: &mut ServiceWatch) -> Sight {
 #[tokio::test(start_paused = true)]
 async fn a_service_is_followed_from_before_it_exists_until_after_it_is_gone() {
     let services = Services::new((1, None));
-    let mut watch = ServiceWatch::start(service_api(&services), watched(), Relist::default());
+    let context = context(service_api(&services), Arc::new(Joins(refuses_to_join)));
+    let mut watch = ServiceWatch::start(&context, watched());
     watch.first_look().await;
     let missing = watch.read().1;
     assert_eq!((missing.address, watch.trouble().unwrap().reason), (None, "ServiceMissing"));
@@ -164,12 +166,13 @@ async fn a_service_is_followed_from_before_it_exists_until_after_it_is_gone() {
     put(&services, None);
     let gone = next(&mut watch).await;
     assert_eq!((gone.address.as_ref().unwrap().host(), trouble(&gone).1), ("10.0.0.2", "ServiceMissing"));
+    assert_eq!(ServiceWatch::start(&context, watched()).read().1, gone, "another member shares the watch");
 }
 
 #[tokio::test(start_paused = true)]
 async fn missing_rights_are_named_and_a_mute_server_is_not_waited_for() {
     let client = crate::fixtures::api_server(|_, _, _| refusal(403, "Forbidden"));
-    let mut watch = ServiceWatch::start(client, watched(), Relist::default());
+    let mut watch = ServiceWatch::start(&context(client, Arc::new(Joins(refuses_to_join))), watched());
     watch.first_look().await;
     let sight = watch.read().1;
     let (stalled, reason, message) = trouble(&sight);
@@ -177,7 +180,7 @@ async fn missing_rights_are_named_and_a_mute_server_is_not_waited_for() {
     assert!(message.contains("because Forbidden") && message.contains("get, list and watch on services"));
 
     let client = crate::fixtures::api_server(|_, _, _| refusal(503, "Unavailable"));
-    let mut watch = ServiceWatch::start(client, watched(), Relist::default());
+    let mut watch = ServiceWatch::start(&context(client, Arc::new(Joins(refuses_to_join))), watched());
     let begin = tokio::time::Instant::now();
     watch.first_look().await;
     assert_eq!((begin.elapsed(), watch.read().1), (FIRST_LOOK, Sight::default()));

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::daemon::callsigns::Callsigns;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
+use crate::daemon::shares::Shares;
 use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::stop_schedule::StopSchedule;
 
@@ -51,6 +52,7 @@ pub(crate) struct Context {
     pub relist: Relist,
     pub api: SharedApi,
     pub capacity: Capacity,
+    pub shares: Shares,
     pub stop_backlog: StopBacklog,
     pub stop_schedule: StopSchedule,
     /// The uids of members that another replica serves and this process could not join as.

@@ -22,11 +22,7 @@ impl Session {
         };
         let watched = Watched::new(key, &self.identity.namespace, settings.port);
         if self.service.as_ref().is_none_or(|service| *service.watched() != watched) {
-            let mut service = ServiceWatch::start(
-                self.context.client.clone(),
-                watched.clone(),
-                self.context.relist.clone(),
-            );
+            let mut service = ServiceWatch::start(&self.context, watched.clone());
             service.first_look().await;
             self.service = Some(service);
         }

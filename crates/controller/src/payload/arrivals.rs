@@ -4,19 +4,17 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use flagship_k8s_api::{MULTICLUSTER_LABEL, PayloadSource};
+use flagship_k8s_api::PayloadSource;
 use flagship_payload::ObjectId;
 use futures::StreamExt;
-use kube::api::DynamicObject;
-use kube::core::PartialObjectMeta;
-use kube::runtime::watcher::{self, Event};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
+use kube::runtime::watcher::Event;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use crate::api::watches::watch_objects;
 use crate::payload::discovery;
 use crate::payload::step::Steps;
+use crate::payload::watches::watch_payload;
 
 /// How long more is waited for once something has appeared.
 const GATHER: Duration = Duration::from_millis(200);
@@ -38,7 +36,6 @@ impl Steps {
         };
         let kinds = discovery::kinds_known(&self.context, &self.owner, &self.caller, sources).await;
         let everywhere = discovery::reach(&self.context).cross_namespace;
-        let selector = format!("{MULTICLUSTER_LABEL}={}", self.owner.label());
         let mut confined = Vec::new();
         for kind in kinds.iter().filter(|_| everywhere) {
             if let Some(known) = catalog.preferred(kind)
@@ -49,13 +46,9 @@ impl Steps {
         }
         let served = kinds.into_iter().filter_map(|kind| Some((catalog.preferred(&kind)?, kind)));
         let streams = served.filter(|(known, _)| known.namespaced || everywhere).map(|(known, kind)| {
-            let client = self.cluster.client().clone();
-            let api: Api<PartialObjectMeta<DynamicObject>> = match everywhere && !confined.contains(&kind) {
-                true => Api::all_with(client, &known.resource),
-                false => Api::namespaced_with(client, &self.owner.namespace, &known.resource),
-            };
-            let events =
-                watch_objects(api, watcher::Config::default().labels(&selector), &self.context.relist);
+            let namespace =
+                Some(self.owner.namespace.as_str()).filter(|_| !everywhere || confined.contains(&kind));
+            let events = watch_payload(&self.context, &self.cluster, &self.owner, &known.resource, namespace);
             events.map(move |event| (kind.clone(), event)).boxed()
         });
         let mut events = futures::stream::select_all(streams.collect::<Vec<_>>());

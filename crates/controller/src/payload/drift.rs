@@ -2,18 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::MULTICLUSTER_LABEL;
-use flagship_payload::{Inventory, ObjectId, Plan};
+use flagship_payload::{Cluster, Inventory, ObjectId, Plan};
 use futures::StreamExt;
 use futures::stream::{BoxStream, SelectAll};
-use kube::api::DynamicObject;
-use kube::core::{ApiResource, ObjectMeta, PartialObjectMeta};
-use kube::runtime::watcher::{self, Event};
-use kube::{Api, Client};
+use kube::core::{ApiResource, ObjectMeta};
+use kube::runtime::watcher::Event;
 use tracing::debug;
 
-use crate::api::watches::watch_objects;
-use crate::daemon::relist::Relist;
+use crate::daemon::context::Context;
+use crate::payload::watches::{Object, watch_payload};
 
 /// What a watched object showed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,17 +65,11 @@ pub(crate) struct Drift {
 
 impl Drift {
     /// Starts watching what a plan asks for.
-    pub(crate) fn watch(client: &Client, plan: &Plan, relist: &Relist) -> Self {
+    pub(crate) fn watch(context: &Context, cluster: &Cluster, plan: &Plan) -> Self {
         let kinds = plan.watch_kinds();
-        let selector = format!("{MULTICLUSTER_LABEL}={}", plan.owner().label());
         let streams = kinds.iter().enumerate().map(|(watch, (resource, namespace))| {
-            let api: Api<PartialObjectMeta<DynamicObject>> = match namespace {
-                Some(namespace) => Api::namespaced_with(client.clone(), namespace, resource),
-                None => Api::all_with(client.clone(), resource),
-            };
-            let config = watcher::Config::default().labels(&selector);
+            let events = watch_payload(context, cluster, plan.owner(), resource, namespace.as_deref());
             let resource = resource.clone();
-            let events = watch_objects(api, config, relist);
             events.map(move |event| (watch, seen(watch, &resource, event))).boxed()
         });
         let events = futures::stream::select_all(streams.collect::<Vec<_>>());
@@ -184,11 +175,7 @@ impl Drift {
     }
 }
 
-fn seen(
-    watch: usize,
-    resource: &ApiResource,
-    event: Result<Event<PartialObjectMeta<DynamicObject>>, watcher::Error>,
-) -> Seen {
+fn seen(watch: usize, resource: &ApiResource, event: Result<Event<Object>, String>) -> Seen {
     let (object, deleted) = match event {
         Ok(Event::Init) => return Seen::Relisting { watch },
         Ok(Event::InitDone) => return Seen::Listed { watch },

@@ -53,7 +53,7 @@ impl Upkeep {
     fn begin(steps: &Steps, plan: &Plan, run: Run<'_>) -> Self {
         let (home, namespace) = (&steps.context.client, &plan.owner().namespace);
         Self {
-            drift: Drift::watch(steps.cluster.client(), plan, &steps.context.relist),
+            drift: Drift::watch(&steps.context, &steps.cluster, plan),
             sources: SourceWatch::new(home, namespace, &run.target.settings.sources, &steps.context.relist),
             contests: Contests::default(),
             changed: BTreeMap::new(),

@@ -1,8 +1,7 @@
 //! What the members of one daemon share about its replicas: the process Lease, and the watch on all Leases (E134).
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use flagship_k8s_api::short_hash;
@@ -17,6 +16,7 @@ use tracing::{debug, warn};
 use crate::api::request::Caller;
 use crate::api::watches::{refusal_code, watch_objects};
 use crate::daemon::context::Context;
+use crate::daemon::shares::Shares;
 use crate::daemon::tasks::{AbortOnDrop, amend, until};
 use crate::replica::directory::{Directory, MAX_LAG};
 use crate::replica::process_lease::{Keeper, ProcessLeases};
@@ -38,7 +38,7 @@ pub(crate) struct Replicas {
     /// How many members this process acts for.
     acting: watch::Sender<usize>,
     /// The waits for the end of other replicas' process Leases, by name: all members share one.
-    endings: Mutex<BTreeMap<String, Weak<Ending>>>,
+    endings: Shares,
     task: Mutex<Option<AbortOnDrop>>,
 }
 
@@ -74,7 +74,7 @@ impl Replicas {
             directory: watch::Sender::new(Directory::new(options.holder.clone())),
             claims: watch::Sender::default(),
             acting: watch::Sender::default(),
-            endings: Mutex::default(),
+            endings: Shares::default(),
             task: Mutex::default(),
         }))
     }
@@ -155,15 +155,10 @@ impl Replicas {
 
     /// Awaits the end of this process Lease of another replica, for as long as a member holds the result.
     pub(super) fn ending(&self, name: &str) -> Arc<Ending> {
-        let mut endings = self.endings.lock().unwrap_or_else(PoisonError::into_inner);
-        endings.retain(|_, ending| ending.strong_count() > 0);
-        endings.get(name).and_then(Weak::upgrade).unwrap_or_else(|| {
+        self.endings.get(name.to_owned(), || {
             let (ended, over) = (self.leases.clone().ended(name.to_owned()), CancellationToken::new());
             let tell = over.clone();
-            let task = tokio::spawn(ended.map(move |()| tell.cancel()));
-            let ending = Arc::new(Ending { over, _task: AbortOnDrop(task) });
-            endings.insert(name.to_owned(), Arc::downgrade(&ending));
-            ending
+            Ending { over, _task: AbortOnDrop(tokio::spawn(ended.map(move |()| tell.cancel()))) }
         })
     }
 

@@ -22,6 +22,7 @@ use crate::api::{admission, finalizer};
 use crate::daemon::context::{Context, Identity, Options};
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
+use crate::daemon::shares::Shares;
 use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::stop_schedule::StopSchedule;
 use crate::daemon::tasks::AbortOnDrop;
@@ -89,6 +90,7 @@ impl Controller {
             relist: Relist::default(),
             api: SharedApi::default(),
             capacity: Capacity::default(),
+            shares: Shares::default(),
             stop_backlog: StopBacklog::default(),
             stop_schedule: StopSchedule::default(),
             shutdown,

@@ -53,6 +53,7 @@ pub struct Cluster {
     ask_again: Option<Duration>,
     throttle: Arc<Throttle>,
     shared: Option<MemberApi>,
+    destination: Arc<Destination>,
     /// The MultiClusters that payloads here belong to are objects of this cluster.
     pub(crate) has_owners: bool,
     /// The cluster that they are objects of otherwise, if known.
@@ -73,6 +74,7 @@ impl Cluster {
             ask_again: None,
             throttle: Arc::default(),
             shared: None,
+            destination: Arc::default(),
             has_owners: true,
             owners: None,
             accepts_volume_loss: false,
@@ -83,7 +85,16 @@ impl Cluster {
     /// gone.
     #[must_use]
     pub fn serving(self, destination: &Destination) -> Self {
-        Self { has_owners: destination.kube_config.is_none(), ..self }
+        Self {
+            has_owners: destination.kube_config.is_none(),
+            destination: Arc::new(destination.clone()),
+            ..self
+        }
+    }
+
+    /// What it was made for by [`Self::serving`].
+    pub fn destination(&self) -> &Destination {
+        &self.destination
     }
 
     /// The same, with the daemon's request queue and discovery, unless it leads to another cluster.
