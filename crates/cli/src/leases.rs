@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use flagship_k8s_api::{MultiCluster, lease_name, process_lease_of};
-use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -14,6 +13,7 @@ use kube::client::Body;
 use kube::{Resource, ResourceExt};
 use tokio::time::Instant;
 
+use crate::bounded::{REQUESTS, bounded};
 use crate::cluster::Cluster;
 use crate::liveness::{Reading, Renewal, Sign, judge};
 
@@ -21,8 +21,6 @@ use crate::liveness::{Reading, Renewal, Sign, judge};
 pub(crate) const HOME: &str = "kube-vip-multi-cluster-system";
 /// Leases in one page of a list.
 const PAGE: u32 = 500;
-/// Namespaces that are listed at once.
-const CONCURRENCY: usize = 16;
 /// Versions that are remembered, which bounds the memory of `status -w`.
 const MAX_SIGHTINGS: usize = 100_000;
 /// A daemon renews its Lease every 0.5 s, and others may take it when it was not renewed for 2 s.
@@ -162,10 +160,9 @@ async fn read(cluster: &Cluster, objects: Vec<&MultiCluster>) -> (Leases, bool) 
     let mut namespaces: BTreeSet<_> =
         objects.into_iter().filter(|object| !is_renewed(object)).filter_map(ResourceExt::namespace).collect();
     namespaces.remove(HOME);
-    let lists = stream::iter(namespaces)
-        .map(|namespace| list(cluster, Some(namespace)))
-        .buffer_unordered(CONCURRENCY);
-    for listed in lists.collect::<Vec<_>>().await {
+    for listed in
+        bounded(REQUESTS, namespaces.into_iter().map(|namespace| list(cluster, Some(namespace)))).await
+    {
         add(&mut leases, listed.unwrap_or_default());
     }
     (leases, false)

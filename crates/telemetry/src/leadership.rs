@@ -31,17 +31,20 @@ pub struct Overheard(Arc<Mutex<BTreeMap<String, (Instant, Leadership)>>>);
 impl Overheard {
     /// Holds for a second.
     pub fn tell(&self, callsign: &str, leadership: Leadership) {
-        self.fresh().insert(callsign.to_owned(), (Instant::now(), leadership));
+        let mut all = self.lock();
+        // Only a new fleet makes the map grow.
+        if all.insert(callsign.to_owned(), (Instant::now(), leadership)).is_none() {
+            all.retain(|_, (told, _)| told.elapsed() < LASTS);
+        }
     }
 
     pub(crate) fn leadership(&self, callsign: &str) -> Option<Leadership> {
-        self.fresh().get(callsign).map(|(_, leadership)| leadership.clone())
+        let all = self.lock();
+        all.get(callsign).filter(|(told, _)| told.elapsed() < LASTS).map(|(_, leadership)| leadership.clone())
     }
 
-    fn fresh(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Leadership)>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, (told, _)| told.elapsed() < LASTS);
-        all
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Leadership)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

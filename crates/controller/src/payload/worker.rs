@@ -80,9 +80,13 @@ impl PayloadWorker {
         let warmth = Box::pin(keep_warm(Arc::clone(&steps), targets.clone()));
         let state = Box::pin(working_state::run(Arc::clone(&steps), steps.node.events(), targets.clone()));
         let worker = Self { directive: steps.node.directive(), steps, targets };
+        // Boxed, or the task would hold each of them twice.
+        let (work, deliver) = (Box::pin(worker.run()), Box::pin(deliver));
+        let (forward, stops, backlog, keys) =
+            (Box::pin(forward), Box::pin(stops), Box::pin(backlog), Box::pin(keys));
         let task = async move {
             tokio::select! {
-                () = worker.run() => {}
+                () = work => {}
                 () = forward => {}
                 () = serving => {}
                 () = state => {}

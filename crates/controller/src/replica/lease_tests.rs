@@ -3,6 +3,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use super::renewal::Renewal;
 use super::*;
 use crate::daemon::ports::NoObserver;
 use crate::fixtures::{api_server, refusal};

@@ -1,6 +1,7 @@
 //! What all members of one daemon share on its API server: the request queue, and discovery.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ struct Shared {
     queue: Queue,
     catalog: Coalesced<Catalog>,
     members: Mutex<BTreeMap<Arc<str>, Load>>,
+    /// The sum over `members`, changed under their lock.
+    objects: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -49,21 +52,25 @@ impl MemberApi {
 
     /// The MultiCluster is gone.
     pub fn leave(&self) {
-        self.members().remove(&self.member);
+        let mut members = self.members();
+        let objects = members.remove(&self.member).map_or(0, |load| load.objects);
+        self.shared.objects.fetch_sub(objects, Ordering::Relaxed);
     }
 
     /// Records the size of the member's payload.
     pub fn set_objects(&self, objects: usize) {
         if let Some(load) = self.members().get_mut(&self.member) {
-            load.objects = objects;
+            self.shared.objects.fetch_add(objects, Ordering::Relaxed);
+            self.shared.objects.fetch_sub(std::mem::replace(&mut load.objects, objects), Ordering::Relaxed);
         }
     }
 
     /// How many other members the daemon has, and how many objects their payloads have.
     pub fn others(&self) -> (usize, usize) {
         let members = self.members();
-        let others = members.iter().filter(|(member, _)| **member != self.member);
-        others.fold((0, 0), |(members, objects), (_, load)| (members + 1, objects + load.objects))
+        let own = members.get(&self.member);
+        let objects = self.shared.objects.load(Ordering::Relaxed) - own.map_or(0, |load| load.objects);
+        (members.len() - usize::from(own.is_some()), objects)
     }
 
     /// Waits for the turn of one request.
@@ -124,6 +131,20 @@ mod tests {
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn the_other_members_count_with_their_latest_size_until_they_leave() {
+        let shared = SharedApi::default();
+        let [a, b, c] =
+            ["a", "b", "c"].map(|name| shared.member(&Owner { namespace: "shop".into(), name: name.into() }));
+        for (member, objects) in [(&a, 4), (&b, 30), (&c, 500), (&b, 20)] {
+            member.enter(0);
+            member.set_objects(objects);
+        }
+        assert_eq!((a.others(), c.others()), ((2, 520), (2, 24)));
+        c.leave();
+        assert_eq!((a.others(), c.others()), ((1, 20), (2, 24)));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_hundred_callers_share_two_reads_and_none_gets_an_answer_from_before_its_call() {

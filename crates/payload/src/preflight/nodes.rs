@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flagship_k8s_api::Destination;
 use k8s_openapi::api::core::v1 as core;
 use serde_json::{Value, json};
 
@@ -36,7 +37,9 @@ impl Cluster {
         }
         let is_periodic = Urgency::current() == Some(Urgency::Trial) && !others.is_empty();
         let mut age = if is_periodic { MAX_AGE } else { Duration::ZERO };
-        let picture = share.map(|share| &*share.picture);
+        // What the daemon may list, a tenant's ServiceAccount may not.
+        let picture =
+            share.map(|share| &*share.picture).filter(|_| *self.destination() == Destination::default());
         let (nodes, mut found) = loop {
             let nodes = match self.occupied_nodes(demands, picture, age).await {
                 Ok(nodes) => nodes,
