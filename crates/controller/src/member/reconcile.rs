@@ -38,6 +38,9 @@ use crate::replica::standby_lease::{self, StandbyReplica};
 
 /// Nobody announces that the API server does not answer, or that a time is over: it is looked at this often.
 const TICK: Duration = Duration::from_millis(500);
+/// With more than this many other members, the status is composed only every [`IDLE_SHOW`] while nothing happens.
+const FEW_OTHERS: usize = 8;
+const IDLE_SHOW: Duration = Duration::from_secs(2);
 
 /// How often settings that a new node could not start with are tried again: what is in the way may go by itself.
 const PROBE_AGAIN: Duration = Duration::from_secs(5);
@@ -92,6 +95,9 @@ struct Noted {
     /// The generation that no node could start with, and when that is tried again.
     refused: Option<(Option<i64>, Instant)>,
     name_in_use_since: Option<Instant>,
+    /// Only the tick has ended the last wait.
+    is_idle: bool,
+    shown_at: Option<Instant>,
     /// Ends when the namespace controller has taken the payload in the namespace of a deleted object over.
     namespace: Option<AbortOnDrop>,
     orders: Orders,
@@ -189,6 +195,7 @@ impl Session {
                 }
                 Ok(()) = changed.changed() => {}
                 _ = tick.tick() => {
+                    noted.is_idle = true;
                     if noted.refused.is_some_and(|(_, again)| again <= Instant::now()) {
                         noted.refused = None;
                         self.object.mark_changed();
@@ -258,13 +265,25 @@ impl Session {
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
             member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
         }
-        self.show(Some(member), self.shown_generation(member));
+        if self.is_worth_showing(noted) {
+            self.show(Some(member), self.shown_generation(member));
+        }
         if over.is_none() && self.asks_for_its_name(snapshot.name_in_use, member, noted).await {
             return Some(Outcome::Rejoin);
         }
         // Whether the object may go also depends on other members, so that it is asked without an edit, too.
         let leaving = noted.departure.is_none() && finalizer::is_deleting(&self.object.borrow());
         if leaving { self.remove(member, noted).await } else { over }
+    }
+
+    fn is_worth_showing(&self, noted: &mut Noted) -> bool {
+        let may_skip = std::mem::take(&mut noted.is_idle)
+            && noted.shown_at.is_some_and(|at| at.elapsed() < IDLE_SHOW)
+            && self.context.api.member(&self.identity.owner()).others().0 > FEW_OTHERS;
+        if !may_skip {
+            noted.shown_at = Some(Instant::now());
+        }
+        !may_skip
     }
 
     /// Tells when the first gate closes, and when all are open again. Which ones are closed in between only the status

@@ -33,7 +33,11 @@ fn one() -> Result<Vec<Plan>> {
 
 /// The documents of `deploy/install.yaml`, in its order.
 fn installed() -> Result<Vec<Value>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/install.yaml");
+    deployed("install.yaml")
+}
+
+fn deployed(file: &str) -> Result<Vec<Value>> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(file);
     let text = std::fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
     let documents: Vec<Value> = serde_saphyr::from_multiple(&text)?;
     Ok(documents.into_iter().filter(|document| !document.is_null()).collect())
@@ -143,6 +147,42 @@ fn the_daemon_may_do_this_and_no_more() {
             text.difference(&golden),
             golden.difference(&text)
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn the_flow_schemas_match_the_daemons_leases_and_its_other_requests() {
+    e2e("the_flow_schemas_match_the_daemons_leases_and_its_other_requests", one(), async |world| {
+        let cluster = &world.member("newyork").cluster;
+        let (admin, daemon) = (cluster.client().await?, as_the_daemon(cluster).await?);
+        let paths = [
+            format!("/apis/coordination.k8s.io/v1/namespaces/{SYSTEM}/leases/any"),
+            "/apis/kube-vip.io/v1alpha1/multiclusters".to_owned(),
+        ];
+        let schemas = deployed("extra/flowschema.yaml")?;
+        ensure!(schemas.len() == paths.len());
+        let mut uids = Vec::new();
+        for schema in &schemas {
+            uids.push(apply(&admin, schema, false).await?.uid().context("no uid")?);
+        }
+        let deadline = Instant::now() + MINUTE;
+        for (path, uid) in paths.iter().zip(uids) {
+            loop {
+                let request =
+                    kube::core::Request::new("").get(&path[1..], &kube::api::GetParams::default())?;
+                let response = daemon.send(request.map(kube::client::Body::from)).await?;
+                if response
+                    .headers()
+                    .get("x-kubernetes-pf-flowschema-uid")
+                    .is_some_and(|matched| *matched == uid)
+                {
+                    break;
+                }
+                ensure!(Instant::now() < deadline, "{path} is matched by another FlowSchema");
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        }
         Ok(())
     });
 }
