@@ -4,7 +4,7 @@
 use flagship_types::{FleetConfig, MemberName, Term};
 
 use crate::election::Election;
-use crate::io::{Event, Message, Presence, ResignReason, Vote};
+use crate::io::{Event, Message, Presence, Promise, ResignReason, Vote};
 use crate::state::stage::Stage;
 
 impl Election {
@@ -17,8 +17,8 @@ impl Election {
             Message::PreClaim(claim) => self.on_claim(from, &claim, true),
             Message::Claim(claim) => self.on_claim(from, &claim, false),
             Message::Grant { term, pre, owed, config } => self.on_grant(from, (term, pre), (owed, config)),
-            Message::Renew { term, seq, config: _, lease, stop_grace } => {
-                self.on_renew(from, term, seq, (lease, stop_grace));
+            Message::Renew { term, seq, config, lease, stop_grace } => {
+                self.on_renew(from, term, seq, config, Promise { lease, stop_grace });
             }
             Message::Renewed { term, seq, config: _ } => self.on_renewed(from, term, seq),
             Message::Refuse { term, pre, refusal, highest, retry_after } => {

@@ -53,7 +53,7 @@ pub(crate) struct Context {
     pub api: SharedApi,
     pub capacity: Capacity,
     pub shares: Shares,
-    pub stop_backlog: StopBacklog,
+    pub stop_backlog: Arc<StopBacklog>,
     pub stop_schedule: StopSchedule,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,

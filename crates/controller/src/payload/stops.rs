@@ -18,7 +18,7 @@ use tracing::debug;
 use crate::api::request::{Caller, Verb};
 use crate::daemon::context::Context;
 use crate::daemon::planted::{self, PlantedBug};
-use crate::daemon::stop_backlog::Counted;
+use crate::daemon::stop_backlog::{Counted, StopBacklog};
 use crate::daemon::stop_schedule::{AGAIN, Enrolled, Passed};
 use crate::daemon::tasks::amend;
 use crate::daemon::webhooks::{Called, Webhook};
@@ -76,7 +76,9 @@ impl Trials {
         let schedule = self.context.stop_schedule.clone();
         self.enrolled.get_or_insert_with(|| schedule.enrol());
         // A guess, until a trial has found the pods.
-        self.counted.get_or_insert_with(|| self.context.stop_backlog.count(inventory.iter().count()));
+        self.counted.get_or_insert_with(|| {
+            Counted::new(StopBacklog::of(&self.context, cluster, &self.owner), inventory.iter().count())
+        });
         if let Some(last) = &self.last
             && (&last.inventory, last.stop_grace) == (inventory, stop_grace)
             && !schedule.claim(&last.passed)
@@ -98,7 +100,7 @@ impl Trials {
                     self.has_just_failed = before.inspect(|before| schedule.failed(&before.passed)).is_some();
                     error.to_string()
                 })?;
-        self.counted = Some(self.context.stop_backlog.count(objects));
+        self.counted.iter_mut().for_each(|counted| counted.set(objects));
         let namespaces: BTreeSet<_> = inventory
             .iter()
             .map(|(id, _)| &id.namespace)
@@ -161,7 +163,7 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
 
 /// Has the voters wait longer while this daemon has more to stop than fits into the stop grace (E136).
 pub(crate) async fn announce_backlog(
-    context: Arc<Context>,
+    stops: Arc<StopBacklog>,
     node: NodeHandle,
     progress: watch::Sender<Progress>,
 ) {
@@ -169,7 +171,7 @@ pub(crate) async fn announce_backlog(
     loop {
         let (snapshot, has_payload) = (node.snapshot(), !progress.borrow().inventory.is_empty());
         let backlog = match snapshot.quorum && has_payload {
-            true => context.stop_backlog.beyond(snapshot.config.stop_grace),
+            true => stops.beyond(snapshot.config.stop_grace),
             false => Duration::ZERO,
         };
         if std::mem::replace(&mut told, backlog) != backlog {

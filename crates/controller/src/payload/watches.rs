@@ -4,7 +4,7 @@
 //! A payload that comes later lists its own objects first, so it never sees a state from before its own writes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flagship_k8s_api::{Destination, MULTICLUSTER_LABEL};
 use flagship_payload::{Cluster, Owner};
@@ -22,7 +22,7 @@ use crate::daemon::context::Context;
 use crate::daemon::relist::Relist;
 use crate::daemon::tasks::AbortOnDrop;
 
-/// Events that a payload may be behind. Beyond that it lists its objects again.
+/// Events of its own that a payload may be behind. Beyond that it lists its objects again.
 const BACKLOG: usize = 64;
 
 pub(crate) type Object = PartialObjectMeta<DynamicObject>;
@@ -46,17 +46,17 @@ pub(crate) fn watch_payload(
         Some((cluster.destination(), &owner.namespace)).filter(|(to, _)| **to != Destination::default());
     let mut first = None;
     let shared = context.shares.get(format!("{credentials:?} {}", api.resource_url()), || {
-        let (news, receiver) = broadcast::channel(BACKLOG);
+        let routes = Routes::default();
         let (state, seen) = watch::channel(State::Starting);
         let events =
             watch_objects(api.clone(), Config::default().labels(MULTICLUSTER_LABEL), &context.relist);
-        first = Some(receiver);
-        let _task = AbortOnDrop(tokio::spawn(publish(events, news.clone(), state)));
-        Shared { news, state: seen, _task }
+        first = Some(routes.subscribe(owner.label()));
+        let _task = AbortOnDrop(tokio::spawn(publish(events, routes.clone(), state)));
+        Shared { routes, state: seen, _task }
     });
     let subscriber = Subscriber {
         must_list: first.is_none(),
-        news: first.unwrap_or_else(|| shared.news.subscribe()),
+        news: first.unwrap_or_else(|| shared.routes.subscribe(owner.label())),
         state: shared.state.clone(),
         listing: None,
         versions: BTreeMap::new(),
@@ -71,9 +71,34 @@ pub(crate) fn watch_payload(
 }
 
 struct Shared {
-    news: broadcast::Sender<Arc<News>>,
+    routes: Routes,
     state: watch::Receiver<State>,
     _task: AbortOnDrop,
+}
+
+/// By label, so that one payload's events never push out another's.
+#[derive(Clone, Default)]
+struct Routes(Arc<Mutex<BTreeMap<String, broadcast::Sender<Arc<News>>>>>);
+
+impl Routes {
+    fn subscribe(&self, label: String) -> broadcast::Receiver<Arc<News>> {
+        let mut routes = self.lock();
+        routes.retain(|_, route| route.receiver_count() > 0);
+        routes.entry(label).or_insert_with(|| broadcast::channel(BACKLOG).0).subscribe()
+    }
+
+    fn send(&self, label: &str, news: News) {
+        // The payload may have stopped listening.
+        let _ = self.lock().get(label).map(|route| route.send(Arc::new(news)));
+    }
+
+    fn send_all(&self, mut news: impl FnMut(&str) -> News) {
+        self.lock().iter().for_each(|(label, route)| drop(route.send(Arc::new(news(label)))));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, broadcast::Sender<Arc<News>>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[derive(Clone)]
@@ -94,33 +119,42 @@ enum News {
 
 async fn publish(
     mut events: BoxStream<'static, kube::runtime::watcher::Result<Event<Object>>>,
-    news: broadcast::Sender<Arc<News>>,
+    routes: Routes,
     state: watch::Sender<State>,
 ) {
-    let mut listing = Vec::new();
+    let label = |object: &Object| object.labels().get(MULTICLUSTER_LABEL).cloned().unwrap_or_default();
+    let (mut listing, mut labels) = (BTreeMap::<String, Vec<Object>>::new(), BTreeMap::new());
     while let Some(event) = events.next().await {
-        let next = match event {
-            Ok(Event::Init) => {
-                listing.clear();
-                continue;
-            }
+        match event {
+            Ok(Event::Init) => (listing, labels) = Default::default(),
             Ok(Event::InitApply(object)) => {
-                listing.push(object);
-                continue;
+                labels.insert(key(&object), label(&object));
+                listing.entry(label(&object)).or_default().push(object);
             }
-            Ok(Event::InitDone) => News::Listed(std::mem::take(&mut listing)),
-            Ok(Event::Apply(object)) => News::Applied(Box::new(object)),
-            Ok(Event::Delete(object)) => News::Deleted(Box::new(object)),
-            Err(error) => News::Failed(error.to_string()),
-        };
-        let now = match &next {
-            News::Failed(error) => State::Failing(error.clone()),
-            _ => State::Listed,
-        };
-        // Somebody listens for as long as this task runs.
-        let _ = news.send(Arc::new(next));
-        if !matches!(*state.borrow(), State::Listed) {
-            state.send_replace(now);
+            Ok(Event::InitDone) => {
+                routes.send_all(|label| News::Listed(listing.remove(label).unwrap_or_default()));
+                listing.clear();
+                state.send_replace(State::Listed);
+            }
+            Ok(Event::Apply(object)) => {
+                let now = label(&object);
+                // An object that gets another payload's label is gone for the first.
+                if let Some(before) = labels.insert(key(&object), now.clone()).filter(|before| *before != now)
+                {
+                    routes.send(&before, News::Deleted(Box::new(object.clone())));
+                }
+                routes.send(&now, News::Applied(Box::new(object)));
+            }
+            Ok(Event::Delete(object)) => {
+                let before = labels.remove(&key(&object)).unwrap_or_else(|| label(&object));
+                routes.send(&before, News::Deleted(Box::new(object)));
+            }
+            Err(error) => {
+                routes.send_all(|_| News::Failed(error.to_string()));
+                if !matches!(*state.borrow(), State::Listed) {
+                    state.send_replace(State::Failing(error.to_string()));
+                }
+            }
         }
     }
 }
@@ -163,13 +197,12 @@ impl Subscriber {
         };
         Some(match &*news {
             News::Failed(error) => vec![Err(error.clone())],
-            News::Listed(all) => {
-                let own: Vec<_> = all.iter().filter(|object| self.owns(object)).cloned().collect();
+            News::Listed(own) => {
                 self.versions = own.iter().map(|object| (key(object), version(object))).collect();
-                let objects = own.into_iter().map(Event::InitApply);
+                let objects = own.iter().cloned().map(Event::InitApply);
                 [Event::Init].into_iter().chain(objects).chain([Event::InitDone]).map(Ok).collect()
             }
-            News::Applied(object) => Vec::from_iter(self.change(object, self.owns(object)).map(Ok)),
+            News::Applied(object) => Vec::from_iter(self.change(object, true).map(Ok)),
             News::Deleted(object) => Vec::from_iter(self.change(object, false).map(Ok)),
         })
     }
@@ -191,19 +224,15 @@ impl Subscriber {
         Some(Vec::new())
     }
 
-    fn owns(&self, object: &Object) -> bool {
-        object.labels().get(MULTICLUSTER_LABEL) == Some(&self.label)
-    }
-
-    /// The event for this payload, if any. An object that gets another payload's label is gone for this one.
-    fn change(&mut self, object: &Object, is_own: bool) -> Option<Event<Object>> {
+    /// The event for this payload, unless it is old.
+    fn change(&mut self, object: &Object, exists: bool) -> Option<Event<Object>> {
         let (key, version) = (key(object), version(object));
         let known = self.versions.get(&key).copied().flatten();
         // Its own list was ahead of the shared watch.
         if known.zip(version).is_some_and(|(known, version)| version < known) {
             return None;
         }
-        if is_own {
+        if exists {
             self.versions.insert(key, version);
             return Some(Event::Apply(object.clone()));
         }

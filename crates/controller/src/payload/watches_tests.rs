@@ -129,15 +129,15 @@ async fn a_payload_that_comes_later_sees_nothing_from_before_its_own_writes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_payload_that_falls_behind_lists_again() {
+async fn only_the_payload_that_falls_behind_lists_again() {
     let server = Server::with(Some(vec![object("a", "web", 1)]));
-    let mut web = server.watch("web");
-    assert_eq!(seen(&mut web).await, "[ a@1 ]");
+    let (mut web, mut blog) = (server.watch("web"), server.watch("blog"));
+    assert_eq!([seen(&mut web).await, seen(&mut blog).await], ["[ a@1 ]", "[ ]"]);
     server.tell("DELETED", &object("a", "web", 2));
     (3..100).for_each(|version| server.tell("MODIFIED", &object("b", "blog", version)));
     *server.objects.lock().unwrap() = Some(vec![object("b", "blog", 99)]);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(seen(&mut web).await, "[ ]");
+    assert_eq!([seen(&mut web).await, seen(&mut blog).await], ["-a@2", "[ b@99 ]"]);
 }
 
 #[tokio::test(start_paused = true)]

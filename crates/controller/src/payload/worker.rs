@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::daemon::planted::{self, PlantedBug};
+use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::tasks::{AbortOnDrop, amend};
 use crate::payload::demote::ends_at_once;
 use crate::payload::hooks::keys::look_after_keys;
@@ -65,8 +66,11 @@ impl PayloadWorker {
             tracker,
             steps.progress.clone(),
         );
-        let backlog =
-            announce_backlog(Arc::clone(&steps.context), steps.node.clone(), steps.progress.clone());
+        let backlog = announce_backlog(
+            StopBacklog::of(&steps.context, &steps.cluster, &steps.owner),
+            steps.node.clone(),
+            steps.progress.clone(),
+        );
         let (context, namespace) = (Arc::clone(&steps.context), steps.owner.namespace.clone());
         let keys = look_after_keys(
             context,

@@ -23,7 +23,6 @@ use crate::daemon::context::{Context, Identity, Options};
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
 use crate::daemon::shares::Shares;
-use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::stop_schedule::StopSchedule;
 use crate::daemon::tasks::AbortOnDrop;
 use crate::fencing::{leftovers, policy};
@@ -91,7 +90,7 @@ impl Controller {
             api: SharedApi::default(),
             capacity: Capacity::default(),
             shares: Shares::default(),
-            stop_backlog: StopBacklog::default(),
+            stop_backlog: Arc::default(),
             stop_schedule: StopSchedule::default(),
             shutdown,
         });

@@ -91,7 +91,8 @@ impl Election {
         from: &MemberName,
         term: Term,
         seq: u64,
-        (lease, stop_grace): (Duration, Duration),
+        config: ConfigVersion,
+        asked: Promise,
     ) {
         // In Availability a leader asks before it changes the mode.
         if !self.see(term) || (self.quorum().is_none() && !self.follows(from, term)) {
@@ -105,7 +106,7 @@ impl Election {
                 };
                 self.send(from, Message::Refuse { term, pre: false, refusal, highest, retry_after });
             }
-            Ok(()) => self.renew(from, term, seq, Promise { lease, stop_grace }),
+            Ok(()) => self.renew(from, term, seq, config, asked),
         }
     }
 
@@ -137,7 +138,7 @@ impl Election {
         }
     }
 
-    fn renew(&mut self, from: &MemberName, term: Term, seq: u64, asked: Promise) {
+    fn renew(&mut self, from: &MemberName, term: Term, seq: u64, config: ConfigVersion, asked: Promise) {
         let vote = Vote { term, candidate: from.clone() };
         let is_granted = self.record.vote.as_ref() == Some(&vote);
         let on_record = self.record.promise;
@@ -157,7 +158,16 @@ impl Election {
         self.record.promise(promise);
         self.promised.extend(asked.lease, self.now);
         let renewed = OnceStored::Renewed { to: from.clone(), term, seq };
-        if !is_granted || on_record != Some(promise) {
+        // A changed backlog is stored without waiting for that: it must not cost the lease (E136).
+        let stored = &self.record.stored_config;
+        let is_backlog = stored.version == config
+            && on_record.is_some_and(|old| {
+                old.lease == promise.lease && old.stop_grace.min(promise.stop_grace) >= stored.stop_grace
+            });
+        if is_granted && is_backlog && on_record != Some(promise) {
+            self.record.persist();
+        }
+        if !is_granted || (on_record != Some(promise) && !is_backlog) {
             self.promised.stored_in = self.record.persist();
             self.persist_then_say(renewed);
         } else if self.is_durable(self.promised.stored_in) {

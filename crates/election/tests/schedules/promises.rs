@@ -52,6 +52,8 @@ struct Voter {
     directive: Directive,
     /// The leads that b said to have released.
     released: Vec<Term>,
+    /// Its API server is down.
+    cannot_store: bool,
 }
 
 impl Voter {
@@ -70,7 +72,16 @@ impl Voter {
         let spec = flagship_election::Spec { proposal: config(&VOTERS), ..Fleet::spec(2, true) };
         let core = fleet::start(name("b"), spec, restored, 1, now);
         let (renewed, released, directive) = (Vec::new(), Vec::new(), Directive::Hold);
-        let mut b = Self { core, now, renewed, leased_until: now, alone: false, directive, released };
+        let mut b = Self {
+            core,
+            now,
+            renewed,
+            leased_until: now,
+            alone: false,
+            directive,
+            released,
+            cannot_store: false,
+        };
         b.answer();
         b.input(Input::Health(fit()));
         b.input(Input::Peer(view("c", Presence::Present, true, Role::Witness)));
@@ -87,6 +98,7 @@ impl Voter {
     fn answer(&mut self) {
         while let Some(output) = self.core.poll_output() {
             match output {
+                Output::Persist(_) if self.cannot_store => {}
                 Output::Persist(record) => self.core.handle(Input::Persisted(record.version), self.now),
                 Output::Direct(directive) => self.directive = directive,
                 Output::Send { to, message: Message::Renewed { .. } } => self.renewed.push((self.now, to)),
@@ -166,6 +178,37 @@ fn a_candidate_that_promises_the_lead_to_another_does_not_vote_for_itself() {
         "of the 3 s that it was promised a takes 2.7 s for its own, and b leads after {took:?}"
     );
     assert!(took < secs(30), "b leads in the end");
+}
+
+/// E136: the leader's pods have scaled while the other voter is down. The payload must not stop for that.
+#[test]
+fn a_voter_that_cannot_store_goes_on_renewing_when_only_the_stop_backlog_changes() {
+    let mut b = Voter::new(None, Some(PROMISE));
+    b.input(Input::Peer(view("a", Presence::Present, true, Role::Leader)));
+    b.cannot_store = true;
+    let version = config(&VOTERS).version;
+    let mut renews = |config, lease, stop_grace| {
+        let message = Message::Renew {
+            term: Term(5),
+            seq: 1,
+            config,
+            lease: secs(lease),
+            stop_grace: secs(stop_grace),
+        };
+        b.input(Input::Message { from: name("a"), message });
+        let is_renewed = !std::mem::take(&mut b.renewed).is_empty();
+        b.run(secs(1));
+        (is_renewed, b.core.record().promise.unwrap().stop_grace.as_secs())
+    };
+    assert_eq!([renews(version, 3, 10), renews(version, 3, 18)], [(true, 10), (true, 18)]);
+    let lowered: Vec<_> = (0..12).map(|_| renews(version, 3, 10)).collect();
+    assert!(lowered.iter().all(|(is_renewed, _)| *is_renewed) && lowered[11].1 == 10, "{lowered:?}");
+    let edited = flagship_types::ConfigVersion(version.0 + 1);
+    assert_eq!(
+        renews(edited, 3, 30),
+        (false, 30),
+        "the leader gives its pods a longer stop grace once that is promised"
+    );
 }
 
 /// Its own payload was found running, without a lead on record: such a one campaigns at once.

@@ -80,6 +80,7 @@ pub(crate) struct Queue(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     tickets: u64,
+    called_at: Option<Instant>,
     waiting: BTreeMap<u64, Waiter>,
     /// By ticket: whose it is, what for, and since when.
     seated: BTreeMap<u64, (Arc<str>, Urgency, Instant)>,
@@ -129,7 +130,7 @@ impl Queue {
         while timeout(RECHECK, called.notified()).await.is_err() {
             let mut state = self.lock();
             // One of them looks for all.
-            if state.waiting.first_key_value().is_some_and(|(first, _)| *first == seat.ticket) {
+            if state.called_at.is_none_or(|at| at.elapsed() >= RECHECK / 2) {
                 state.call_next();
             }
         }
@@ -166,6 +167,7 @@ impl State {
     /// does not order stops and votes, since every fleet has the same deadline for those.
     fn call_next(&mut self) {
         let (now, patience) = (Instant::now(), self.patience());
+        self.called_at = Some(now);
         self.seated.retain(|_, (_, urgency, since)| now - *since < urgency.holds_for().max(patience));
         loop {
             let mut taken: BTreeMap<&str, usize> = BTreeMap::new();

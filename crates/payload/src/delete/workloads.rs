@@ -75,6 +75,20 @@ pub(crate) struct Chain<'a> {
 /// Says of which object, by uid, whether it is gone already, and how long that took.
 type Asking<'a> = BoxFuture<'a, (String, Result<bool, DeleteError>, Duration)>;
 
+/// Keeps the deletions going during other work, as they hold seats in the request queue. Their answers stay to be taken.
+async fn beside<T>(asking: &mut FuturesUnordered<Asking<'_>>, work: impl Future<Output = T>) -> T {
+    let (mut work, mut answers) = (Box::pin(work), Vec::new());
+    let done = loop {
+        tokio::select! {
+            biased;
+            Some(answer) = asking.next() => answers.push(answer),
+            done = &mut work => break done,
+        }
+    };
+    asking.extend(answers.into_iter().map(|answer| std::future::ready(answer).boxed()));
+    done
+}
+
 fn is_pod(id: &ObjectId) -> bool {
     id.group.is_empty() && id.kind == "Pod"
 }
@@ -172,7 +186,7 @@ impl<'a> Chain<'a> {
                     tokio::time::sleep(CONFIRM_AFTER).await;
                     chain.look_again(owner).await?;
                 }
-                (false, _) => deletion.wait(&mut pause, left).await?,
+                (false, _) => beside(&mut chain.asking, deletion.wait(&mut pause, left)).await?,
             }
         }
         // Nobody knows whether more runs: this is tried again, with more time for each answer.
@@ -395,7 +409,7 @@ impl<'a> Chain<'a> {
         let reads: Vec<_> = (self.links.values().filter(|link| link.level == level).filter(unknown))
             .map(|link| async move { (link.uid.clone(), deletion.pod(&link.id, &link.uid).await) })
             .collect();
-        for (uid, read) in concurrently(reads).await {
+        for (uid, read) in beside(&mut self.asking, concurrently(reads)).await {
             let read = read?;
             if let Some(link) = self.links.get_mut(&uid) {
                 link.live = link.live.take().filter(|_| read.is_some());
@@ -427,11 +441,15 @@ impl<'a> Chain<'a> {
 
     /// Reads how everything is now, new objects of old owners included.
     async fn look_again(&mut self, owner: &Owner) -> Result<(), ApiError> {
-        // What is known was told to end, so other payloads' deletes go first. Custom resources' pods are not known yet.
-        match self.deletion.pods.is_some() && self.operated.is_empty() {
-            true => Urgency::Stop.scope(self.read_all(owner)).await,
-            false => self.read_all(owner).await,
+        // Once all was told to end, other payloads' deletes go first. Custom resources' pods are not known yet.
+        let only_waits = self.deletion.pods.is_some() && self.operated.is_empty() && self.asking.is_empty();
+        if only_waits {
+            return Urgency::Stop.scope(self.read_all(owner)).await;
         }
+        let mut asking = std::mem::take(&mut self.asking);
+        let read = beside(&mut asking, self.read_all(owner)).await;
+        self.asking = asking;
+        read
     }
 
     async fn read_all(&mut self, owner: &Owner) -> Result<(), ApiError> {

@@ -215,6 +215,23 @@ async fn a_slow_api_server_still_gets_the_deletions() {
     tokio::join!(halted, asked);
 }
 
+/// Reading them takes 3.8 s, and deleting them 2.2 s: longer than the stop waits before it looks again.
+#[tokio::test(start_paused = true)]
+async fn hundreds_of_pods_are_deleted_without_a_pause_on_a_busy_api_server() {
+    let mut bench = bench(&["web"], |server| {
+        server.slow = Duration::from_millis(100);
+        (0..600).for_each(|number| server.pod(&format!("web-{number}"), "web-1", 30, "n1"));
+    });
+    let owner = Owner { namespace: "default".into(), name: "newyork".into() };
+    bench.cluster = bench.cluster.sharing(crate::SharedApi::default().member(&owner));
+    let begin = Instant::now();
+    tokio::select! {
+        halted = bench.halt(10) => panic!("{halted:?}"),
+        () = bench.until(|server| server.ends.len() == 600) => {}
+    }
+    assert!(begin.elapsed() < Duration::from_millis(7_500), "{:?}", begin.elapsed());
+}
+
 /// Each deletion takes longer than all that are to be asked for one after the other may take together.
 #[tokio::test(start_paused = true)]
 async fn a_slow_webhook_still_lets_pods_end_in_time() {
