@@ -170,6 +170,16 @@ spec:
               - secret:
                   name: flagship-tls
                   optional: true
+              # The cluster's own identity, used with --cluster-name.
+              - secret:
+                  name: flagship-cluster-tls
+                  optional: true
+                  items:
+                    - {key: ca.crt, path: cluster/ca.crt}
+                    - {key: tls.crt, path: cluster/tls.crt}
+                    - {key: tls.key, path: cluster/tls.key}
+                    - {key: trust.crt, path: cluster/trust.crt}
+                    - {key: crl.pem, path: cluster/crl.pem}
 ---
 # A drain takes one replica at a time: with both gone, the fleet would take this cluster for lost.
 apiVersion: policy/v1

@@ -19,7 +19,7 @@ fn main() -> ExitCode {
     // One provider for all of rustls, chosen before anything can build a configuration. It can only be set
     // already if a library did so, and there is only one that is compiled in.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let (cli, lockdown) = flagship_cli::parse_with_lockdown();
+    let (cli, flags) = flagship_cli::parse_with_flags();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = match builder.thread_stack_size(STACK_BYTES).enable_all().build() {
         Ok(runtime) => runtime,
@@ -31,9 +31,9 @@ fn main() -> ExitCode {
     runtime.block_on(async {
         match flagship_cli::dispatch(cli.command).await {
             Ok(Dispatched::Done(exit)) => exit.into(),
-            Ok(Dispatched::Run(args)) => ended(run::run(*args, lockdown).await),
+            Ok(Dispatched::Run(args)) => ended(run::run(*args, flags).await),
             Ok(Dispatched::Witness(args)) => match args.fleets() {
-                Ok(fleets) => ended(witness::run(*args, fleets).await),
+                Ok(fleets) => ended(witness::run(*args, fleets, flags.witness).await),
                 Err(stop) => stopped(&stop),
             },
             Err(stop) => stopped(&stop),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
-use flagship_cli::{Lockdown, RunArgs};
+use flagship_cli::{ProcessFlags, RunArgs};
 use flagship_controller::{Controller, Options, connect};
 use flagship_telemetry::Telemetry;
 use kube::config::Kubeconfig;
@@ -16,7 +16,7 @@ use crate::observer::TelemetryObserver;
 use crate::{logging, process};
 
 /// Runs until SIGTERM or SIGINT; a second signal ends the process at once.
-pub(crate) async fn run(args: RunArgs, lockdown: Lockdown) -> Result<()> {
+pub(crate) async fn run(args: RunArgs, flags: ProcessFlags) -> Result<()> {
     let _counting =
         logging::init(args.process.log_format, &args.process.log_level).map_err(|error| anyhow!(error))?;
     let telemetry = Telemetry::new();
@@ -26,7 +26,8 @@ pub(crate) async fn run(args: RunArgs, lockdown: Lockdown) -> Result<()> {
     let transport = process::transport(&telemetry, &args.process);
     let joiner = Arc::new(TransportJoiner::new(transport.clone()));
     let observer = Arc::new(TelemetryObserver::new(telemetry.clone()));
-    let controller = Controller::with_lockdown(client, options(&args), lockdown, joiner, observer);
+    let controller =
+        Controller::configured(client, options(&args), flags.lockdown, flags.cluster, joiner, observer);
 
     let stop = CancellationToken::new();
     process::stop_at_signals(&stop)?;

@@ -5,28 +5,41 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
 use async_trait::async_trait;
-use flagship_cli::{WitnessArgs, WitnessFleet};
+use flagship_cli::{WitnessArgs, WitnessFleet, WitnessIdentity};
 use flagship_node::{MachineConfig, Store};
-use flagship_telemetry::Telemetry;
-use flagship_transport::{Attachment, Endpoint, Listen, Transport};
+use flagship_telemetry::{Telemetry, WitnessFigures};
+use flagship_transport::{Attachment, Endpoint, Listen, RELOAD_INTERVAL, Reception, Transport};
 use flagship_types::{Callsign, CloseCode, MemberName};
-use flagship_witness::{FleetSettings, Joined, Joiner, Settings, Witness};
+use flagship_witness::{FleetSettings, Intake, IntakeSettings, Joined, Joiner, Settings, Witness};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
+use tracing::{error, info};
 
 use crate::{logging, process};
 
 /// Runs until SIGTERM or SIGINT; a second signal ends the process at once.
-pub(crate) async fn run(args: WitnessArgs, fleets: Vec<WitnessFleet>) -> Result<()> {
+pub(crate) async fn run(
+    args: WitnessArgs,
+    fleets: Vec<WitnessFleet>,
+    identity: Option<WitnessIdentity>,
+) -> Result<()> {
     let _counting =
         logging::init(args.process.log_format, &args.process.log_level).map_err(|error| anyhow!(error))?;
     // First of all: a record that cannot be believed ends this before anybody can see it.
-    let witness = Witness::open(settings(&args, fleets), &args.state_dir)?;
+    let mut witness = Witness::open(settings(&args, fleets), &args.state_dir)?;
     let telemetry = Telemetry::new();
     let bound = process::bind(&telemetry, &args.process).await?;
     let transport = process::transport(&telemetry, &args.process);
     let listen = listen(args.listen);
     let joiner = Links { transport: transport.clone(), telemetry: telemetry.clone(), listen };
+    let mut reception = None;
+    if let Some(WitnessIdentity { name, max_fleets, forget_after, .. }) = identity {
+        let mut settings = IntakeSettings::new(name.clone(), max_fleets, forget_after);
+        settings.admit = args.scoped_admissions();
+        let intake = witness.take_fleets(settings)?;
+        show_intake(&telemetry, intake.clone());
+        reception = Some(tokio::spawn(receive(transport.clone(), name, listen, intake)));
+    }
     telemetry.readiness().set("witness", Ok(()));
 
     let stop = CancellationToken::new();
@@ -38,11 +51,47 @@ pub(crate) async fn run(args: WitnessArgs, fleets: Vec<WitnessFleet>) -> Result<
     info!(version = env!("CARGO_PKG_VERSION"), state_dir = %args.state_dir.display(), "flagship is a witness");
     let ended = witness.run(Arc::new(joiner), stop).await;
     certificates.abort();
+    reception.inspect(JoinHandle::abort);
     serving.cancel();
     servers.await.context("the HTTP servers")?;
     ended?;
     info!("flagship has ended in order");
     Ok(())
+}
+
+/// Passes the clusters' requests to the intake, as soon as the certificate and the port are there.
+async fn receive(transport: Transport, name: MemberName, listen: Listen, intake: Intake) {
+    let (requests, mut logged) = (Arc::new(Requests(intake)), String::new());
+    let reception = loop {
+        match transport.receive(name.clone(), listen, Arc::<Requests>::clone(&requests)).await {
+            Ok(reception) => break reception,
+            Err(error) if error.to_string() == logged => {}
+            Err(error) => {
+                logged = error.to_string();
+                error!("cannot take fleets yet: {logged}; retrying");
+            }
+        }
+        tokio::time::sleep(RELOAD_INTERVAL).await;
+    };
+    info!(%name, local = %reception.local(), "taking fleets from trusted clusters");
+    std::future::pending::<()>().await;
+}
+
+struct Requests(Intake);
+
+impl Reception for Requests {
+    fn request(&self, fleet: &Callsign, cluster: &MemberName) -> Result<(), String> {
+        self.0.request(fleet, cluster)
+    }
+}
+
+fn show_intake(telemetry: &Telemetry, intake: Intake) {
+    telemetry.recorder().witness_from(move || {
+        let (now, mut shown) = (intake.figures(), WitnessFigures::default());
+        (shown.fleets, shown.limit) = (now.fleets as u64, now.max_fleets as u64);
+        (shown.by_cluster, shown.refused) = (now.by_cluster, now.refused);
+        shown
+    });
 }
 
 fn settings(args: &WitnessArgs, fleets: Vec<WitnessFleet>) -> Settings {

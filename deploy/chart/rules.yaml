@@ -159,6 +159,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} runs{{ with $labels.cluster }} in {{ . }}{{ end }}, and serves no member."
           runbook: docs/troubleshooting.md#flagshipnomember
+      - alert: FlagshipWitnessFull
+        expr: max by (cluster, job) (flagship_witness_fleets >= 0.8 * flagship_witness_fleet_limit)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The witness {{ $labels.job }} has {{ $value }} fleets, at least 80 % of its limit.
+          runbook: docs/troubleshooting.md#flagshipwitnessfull
       - alert: FlagshipPaused
         expr: max by (callsign) (flagship_paused) == 1
         for: 5m

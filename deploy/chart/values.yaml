@@ -14,6 +14,14 @@ replicas: 2
 namespaces: [default]
 # Add the rights that `election.fencing: AdmissionPolicy` needs.
 fencing: false
+# One identity for all fleets whose callsign begins with ./, in the Secret flagship-cluster-tls: see docs/cluster-identities.md.
+cluster:
+  # The name in that certificate.
+  name: ""
+  # Where other clusters reach this one, HOST[:PORT].
+  address: ""
+  # The other clusters and the witness.
+  peers: []
 # Limits for tenants: see docs/tenancy.md.
 lockdown:
   # Payloads are applied as this ServiceAccount of their namespace, unless they name another. Empty: as the daemon.

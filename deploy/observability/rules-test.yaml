@@ -337,3 +337,18 @@ tests:
       - eval_time: 10m
         expr: *firing
         exp_samples: []
+
+  - name: one witness nears its limit of fleets
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_witness_fleets{job="full"}', values: 800x9}
+      - {series: 'flagship_witness_fleet_limit{job="full"}', values: 1000x9}
+      - {series: 'flagship_witness_fleets{job="well"}', values: 799x9}
+      - {series: 'flagship_witness_fleet_limit{job="well"}', values: 1000x9}
+    promql_expr_test:
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipWitnessFull", job="full"}', value: 1}

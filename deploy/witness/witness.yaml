@@ -3,7 +3,7 @@
 #   flagship pki add-member --fleet federation --member witness --out pki --namespace flagship-witness
 #   kubectl apply -f witness.yaml && kubectl apply -f pki/witness/secret.yaml
 #
-# Change --callsign and --fleet below. The image is that of the daemon.
+# Change --callsign and --fleet below, or replace both by --cluster-name. The image is that of the daemon.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -111,7 +111,8 @@ spec:
               cpu: 10m
               memory: 16Mi
             limits:
-              memory: 128Mi
+              # Enough for the default of --max-fleets.
+              memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

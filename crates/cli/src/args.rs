@@ -37,7 +37,7 @@ pub struct RunArgs {
 /// What every process that takes part in fleets is told.
 #[derive(Debug, Clone, Args)]
 pub struct ProcessArgs {
-    /// Directory with ca.crt, tls.crt and tls.key (or SPIRE's files), or with CALLSIGN/MEMBER/ directories that hold them
+    /// Directory with ca.crt, tls.crt and tls.key (or SPIRE's files), or with CALLSIGN/MEMBER/ and cluster/ directories that hold them
     #[arg(long, env = "FLAGSHIP_TLS_DIR", value_name = "DIR", default_value = "/etc/flagship/tls")]
     pub tls_dir: PathBuf,
     /// Where /metrics is served; 0 switches it off
@@ -179,6 +179,12 @@ pub enum PkiCommand {
     Init(PkiInitArgs),
     /// Make a certificate for one more member, with the authority that `init` made
     AddMember(PkiAddArgs),
+    /// Make a new CA and a certificate for every cluster, valid in all fleets with a callsign ./NAME
+    #[command(mut_arg("secret_name", cluster_secret), mut_arg("days", cluster_days))]
+    InitClusters(PkiInitClustersArgs),
+    /// Make or renew a cluster's certificate, with the CA that `init-clusters` made
+    #[command(mut_arg("secret_name", cluster_secret), mut_arg("days", cluster_days))]
+    AddCluster(PkiClusterArgs),
     /// Show what certificates say: identity, authority, expiry
     Show(PkiShowArgs),
 }
@@ -187,7 +193,7 @@ pub enum PkiCommand {
 #[derive(Debug, Args)]
 pub struct PkiInitArgs {
     /// Callsign of the fleet
-    #[arg(long, value_name = "CALLSIGN")]
+    #[arg(long, value_name = "CALLSIGN", value_parser = flagship_types::Callsign::new)]
     pub fleet: flagship_types::Callsign,
     /// Name of a member (metadata.name of its MultiCluster); give it once per member
     #[arg(long = "member", value_name = "NAME", required = true)]
@@ -207,7 +213,7 @@ pub struct PkiInitArgs {
 #[derive(Debug, Args)]
 pub struct PkiAddArgs {
     /// Callsign of the fleet
-    #[arg(long, value_name = "CALLSIGN")]
+    #[arg(long, value_name = "CALLSIGN", value_parser = flagship_types::Callsign::new)]
     pub fleet: flagship_types::Callsign,
     /// Name of a member (metadata.name of its MultiCluster); give it once per member
     #[arg(long = "member", value_name = "NAME", required = true)]
@@ -218,6 +224,39 @@ pub struct PkiAddArgs {
     /// Shared settings.
     #[command(flatten)]
     pub issue: IssueArgs,
+}
+
+/// `flagship pki init-clusters`.
+#[derive(Debug, Args)]
+pub struct PkiInitClustersArgs {
+    /// For whom, and where.
+    #[command(flatten)]
+    pub clusters: PkiClusterArgs,
+    /// SPIFFE trust domain of all certificates
+    #[arg(long, value_name = "DOMAIN", default_value = flagship_types::TrustDomain::DEFAULT, value_parser = flagship_types::TrustDomain::new)]
+    pub trust_domain: flagship_types::TrustDomain,
+}
+
+/// `flagship pki add-cluster`.
+#[derive(Debug, Args)]
+pub struct PkiClusterArgs {
+    /// Name of a cluster or witness, as in its --cluster-name; give it once for each
+    #[arg(long = "cluster", value_name = "NAME", required = true)]
+    pub names: Vec<flagship_types::MemberName>,
+    /// Directory of the clusters' CA
+    #[arg(long, value_name = "DIR")]
+    pub out: PathBuf,
+    /// Shared settings.
+    #[command(flatten)]
+    pub issue: IssueArgs,
+}
+
+fn cluster_secret(arg: clap::Arg) -> clap::Arg {
+    arg.default_value(flagship_types::ClusterIdentity::SECRET).help("Name of the Secret manifests")
+}
+
+fn cluster_days(arg: clap::Arg) -> clap::Arg {
+    arg.help("How many days the clusters' certificates are valid")
 }
 
 /// How certificates are issued.

@@ -316,6 +316,11 @@ async fn cluster(
 }
 
 /// For the tests of other modules.
+/// The object's name in its fleet. The context stands in for a cluster name that no daemon has written yet.
+pub(crate) fn member_name<'a>(object: &'a MultiCluster, context: &'a str) -> &'a str {
+    object.member_name().unwrap_or(context)
+}
+
 #[cfg(test)]
 pub(crate) mod testing {
     use super::*;

@@ -27,9 +27,10 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run the daemon: serve the MultiClusters of one cluster
-    #[command(args = crate::lockdown::flags())]
+    #[command(args = crate::lockdown::flags(), args = crate::cluster_flags::of_run())]
     Run(Box<RunArgs>),
     /// Be a witness: a voter that never leads and needs no Kubernetes, for one fleet or many
+    #[command(args = crate::cluster_flags::of_witness())]
     Witness(Box<WitnessArgs>),
     /// Show who leads, who is there and what is wrong
     Status(StatusArgs),
@@ -58,7 +59,7 @@ pub enum Command {
     Migrate(MigrateArgs),
     /// Print the CustomResourceDefinition as YAML
     Crd,
-    /// Make and show the certificates of a fleet
+    /// Make and show the certificates of fleets and clusters
     #[command(subcommand)]
     Pki(PkiCommand),
     /// `fleet`, `drain` and `undrain`

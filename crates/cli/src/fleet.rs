@@ -6,7 +6,7 @@ use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
 use crate::args::FleetArgs;
-use crate::cluster::{Cluster, connect};
+use crate::cluster::{Cluster, connect, member_name};
 use crate::command::FleetCommand;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
@@ -27,8 +27,12 @@ impl Target {
         self.object.metadata.namespace.as_deref().unwrap_or_default()
     }
 
-    fn callsign(&self) -> &str {
-        self.object.spec.callsign.as_deref().unwrap_or_default()
+    fn member(&self) -> &str {
+        member_name(&self.object, &self.cluster.context)
+    }
+
+    fn callsign(&self) -> String {
+        self.object.fleet()
     }
 }
 
@@ -95,10 +99,10 @@ fn choose(args: &FleetArgs, mut targets: Vec<Target>, forget: bool) -> Result<Ve
         let known = target.object.status.iter().any(|status| {
             status.members.iter().map(|row| &row.name).chain(&status.forgotten).any(|known| known == member)
         });
-        known || target.name() == member
+        known || target.member() == member
     };
     let mut fleets: Vec<String> =
-        targets.iter().filter(|target| knows(target)).map(|target| target.callsign().into()).collect();
+        targets.iter().filter(|target| knows(target)).map(Target::callsign).collect();
     fleets.sort();
     fleets.dedup();
     match fleets.as_slice() {
@@ -109,7 +113,7 @@ fn choose(args: &FleetArgs, mut targets: Vec<Target>, forget: bool) -> Result<Ve
             Err(Stop::new(Exit::NotFound, message))
         }
         [fleet] => {
-            targets.retain(|target| target.callsign() == *fleet && !(forget && target.name() == member));
+            targets.retain(|target| target.callsign() == *fleet && !(forget && target.member() == member));
             match targets.is_empty() {
                 false => Ok(targets),
                 true => Err(Stop::new(

@@ -6,6 +6,7 @@ mod args;
 mod bounded;
 mod check;
 mod cluster;
+mod cluster_flags;
 mod command;
 mod exit;
 mod fleet;
@@ -31,9 +32,10 @@ mod workloads;
 use clap::{CommandFactory as _, FromArgMatches as _};
 
 pub use args::{BindAddress, BindAddressError, LogFormat, ProcessArgs, RunArgs};
+pub use cluster_flags::WitnessIdentity;
 pub use command::{Cli, Command};
 pub use exit::{Exit, Stop};
-pub use flagship_k8s_api::Lockdown;
+pub use flagship_k8s_api::{ClusterSettings, Lockdown};
 pub use flagship_types::OnShutdown;
 pub use reference::cli_reference;
 pub use witness::{WitnessArgs, WitnessFleet};
@@ -41,13 +43,33 @@ pub use witness::{WitnessArgs, WitnessFleet};
 /// Reads the command line. Under the name `kubectl-vip_multicluster` help and usage speak of
 /// `kubectl vip-multicluster`. Ends the process for `--help`, `--version` and wrong usage.
 pub fn parse() -> Cli {
-    parse_with_lockdown().0
+    parse_with_flags().0
 }
 
-/// As [`parse`], with the limits that `flagship run` is to set for tenants. Whoever runs a daemon needs this one.
-pub fn parse_with_lockdown() -> (Cli, Lockdown) {
-    let matches = Cli::command().bin_name(program()).get_matches();
-    (Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), lockdown::read(&matches))
+/// The flags of `run` and `witness` that are no fields of [`RunArgs`] and [`WitnessArgs`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ProcessFlags {
+    /// The limits that a daemon sets for tenants.
+    pub lockdown: Lockdown,
+    /// The cluster identity of a daemon.
+    pub cluster: Option<ClusterSettings>,
+    /// That of a witness.
+    pub witness: Option<WitnessIdentity>,
+}
+
+/// As [`parse`], with all flags. Whoever runs a daemon or a witness needs this one.
+pub fn parse_with_flags() -> (Cli, ProcessFlags) {
+    let mut command = Cli::command().bin_name(program());
+    let matches = command.get_matches_mut();
+    let cluster = cluster_flags::read_run(&matches)
+        .unwrap_or_else(|error| command.error(clap::error::ErrorKind::TooManyValues, error).exit());
+    let flags = ProcessFlags {
+        lockdown: lockdown::read(&matches),
+        cluster,
+        witness: cluster_flags::read_witness(&matches),
+    };
+    (Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), flags)
 }
 
 /// What is typed to call this program.

@@ -4,12 +4,16 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::SystemTime;
 
-use flagship_pki::{Authority, CertificateReport, PkiError, SecretSettings, Validity, Written};
+use flagship_pki::{
+    Authority, CertificateReport, ClusterAuthority, PkiError, SecretSettings, Validity, Written,
+};
 use flagship_types::Callsign;
 use jiff::Timestamp;
 use kube::config::Kubeconfig;
 
-use crate::args::{IssueArgs, PkiAddArgs, PkiCommand, PkiInitArgs, PkiShowArgs};
+use crate::args::{
+    IssueArgs, PkiAddArgs, PkiClusterArgs, PkiCommand, PkiInitArgs, PkiInitClustersArgs, PkiShowArgs,
+};
 use crate::exit::{Exit, Stop};
 use crate::hints::quoted;
 use crate::out::print;
@@ -29,6 +33,8 @@ pub(crate) fn run(command: &PkiCommand) -> Result<Exit, Stop> {
     match command {
         PkiCommand::Init(args) => init(args),
         PkiCommand::AddMember(args) => add(args),
+        PkiCommand::InitClusters(args) => init_clusters(args),
+        PkiCommand::AddCluster(args) => add_cluster(args),
         PkiCommand::Show(args) => show(args),
     }
 }
@@ -68,6 +74,37 @@ fn add(args: &PkiAddArgs) -> Result<Exit, Stop> {
     Ok(Exit::Success)
 }
 
+fn init_clusters(args: &PkiInitClustersArgs) -> Result<Exit, Stop> {
+    let PkiClusterArgs { names, out, issue } = &args.clusters;
+    let authority =
+        ClusterAuthority::create(args.trust_domain.clone(), Validity::AUTHORITY, SystemTime::now())?;
+    let written = authority.init(names, Validity::days(issue.days)?, &secret(issue), out, issue.force)?;
+    let dir = out.display();
+    print(&format!(
+        "{}{CLUSTER_STEPS}\nKeep {dir}/ca.key safe and out of every cluster: whoever has it can join all these fleets. For \
+         another cluster:\n  flagship pki add-cluster --cluster NAME --out {}\n",
+        apply_secrets(&written, out, "each cluster"),
+        quoted(&dir.to_string())
+    ))?;
+    Ok(Exit::Success)
+}
+
+fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<Exit, Stop> {
+    let authority = ClusterAuthority::open(out)?.ok_or_else(|| {
+        let message = format!(
+            "{} has no ca.key: give the --out DIR that flagship pki init-clusters wrote",
+            out.display()
+        );
+        Stop::new(Exit::NotFound, message)
+    })?;
+    let written = authority.add(names, Validity::days(issue.days)?, &secret(issue), out, issue.force)?;
+    print(&(apply_secrets(&written, out, "each cluster") + CLUSTER_STEPS))?;
+    Ok(Exit::Success)
+}
+
+const CLUSTER_STEPS: &str = "(the contexts are guessed from the names. Each daemon and witness needs its name as \
+    --cluster-name; outside of a pod it takes its directory as --tls-dir)\n";
+
 /// A certificate of the wrong fleet would be made without a word, and be refused by every peer.
 fn belongs_to(args: &PkiAddArgs) -> Result<(), Stop> {
     let file = args.out.join("ca.crt");
@@ -89,21 +126,28 @@ fn belongs_to(args: &PkiAddArgs) -> Result<(), Stop> {
     )))
 }
 
-/// `made`: the fleet whose authority has just been made.
-fn next_steps(written: &Written, dir: &Path, issue: &IssueArgs, made: Option<&Callsign>) -> String {
+/// The files that were written, and the commands that apply their Secrets.
+fn apply_secrets(written: &Written, dir: &Path, place: &str) -> String {
     let mut out = String::new();
     for file in &written.files {
         // Writing to a String does not fail.
         let _ = writeln!(out, "wrote {}", file.display());
     }
     let dir = dir.display();
-    let _ = writeln!(out, "\nNext, in the cluster of each member:");
+    let _ = writeln!(out, "\nNext, in {place}:");
     let contexts: Vec<String> =
         Kubeconfig::read().into_iter().flat_map(|file| file.contexts).map(|one| one.name).collect();
     for member in &written.members {
         let (context, file) = (context_of(member.as_str(), &contexts), format!("{dir}/{member}/secret.yaml"));
         let _ = writeln!(out, "  kubectl --context {} apply -f {}", quoted(context), quoted(&file));
     }
+    out
+}
+
+/// `made`: the fleet whose authority has just been made.
+fn next_steps(written: &Written, dir: &Path, issue: &IssueArgs, made: Option<&Callsign>) -> String {
+    let mut out = apply_secrets(written, dir, "the cluster of each member");
+    let dir = dir.display();
     let _ = writeln!(
         out,
         "(the contexts are guessed from the names; the Secret {} goes to namespace {}; for a further fleet in the same \
@@ -148,7 +192,9 @@ fn describe(report: &CertificateReport, now: Timestamp, style: Style) -> String 
     let what = match (&report.identity, report.is_authority) {
         (Some(identity), _) => format!("member {} of fleet {}", identity.member, identity.callsign),
         (None, true) => "authority".into(),
-        (None, false) => "certificate".into(),
+        (None, false) => {
+            report.cluster().map_or("certificate".into(), |cluster| format!("cluster {}", cluster.name))
+        }
     };
     let _ = writeln!(
         out,

@@ -1,6 +1,6 @@
 //! The flags of `flagship witness`: as short as can be for one fleet, and the same flags with a callsign for many.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -25,7 +25,8 @@ pub struct WitnessArgs {
         long = "callsign",
         env = "FLAGSHIP_CALLSIGN",
         value_name = "CALLSIGN",
-        required = true,
+        required_unless_present = crate::cluster_flags::NAME,
+        value_parser = Callsign::new,
         value_delimiter = ' '
     )]
     pub callsigns: Vec<Callsign>,
@@ -83,6 +84,12 @@ pub struct OfFleet<T> {
     value: T,
 }
 
+impl<T> OfFleet<T> {
+    fn scoped(&self) -> Option<&Callsign> {
+        self.callsign.as_ref().filter(|callsign| callsign.is_scoped())
+    }
+}
+
 /// Addresses separated by commas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seeds(Vec<PeerAddress>);
@@ -110,7 +117,7 @@ impl<T: FromStr<Err: ToString>> FromStr for OfFleet<T> {
     }
 }
 
-fn address(text: &str) -> Result<PeerAddress, String> {
+pub(crate) fn address(text: &str) -> Result<PeerAddress, String> {
     PeerAddress::parse(text, DEFAULT_PORT).map_err(|error| error.to_string())
 }
 
@@ -168,10 +175,15 @@ impl WitnessArgs {
                 )));
             }
         }
-        for OfFleet { callsign, value } in &self.admit {
+        for OfFleet { callsign, value } in self.admit.iter().filter(|one| one.scoped().is_none()) {
             find(&mut fleets, callsign.as_ref(), "--admit", "NUMBER")?.admit = Some(*value);
         }
         Ok(fleets)
+    }
+
+    /// What `--admit` says of fleets `NAMESPACE/NAME`, which need no `--callsign`.
+    pub fn scoped_admissions(&self) -> BTreeMap<Callsign, u64> {
+        self.admit.iter().filter_map(|one| Some((one.scoped()?.clone(), one.value))).collect()
     }
 }
 
@@ -183,6 +195,7 @@ fn find<'a>(
 ) -> Result<&'a mut WitnessFleet, Stop> {
     match (callsign, fleets) {
         (None, [only]) => Ok(only),
+        (None, []) => Err(usage(format!("{flag}: there is no --callsign that it could be for"))),
         (None, _) => {
             Err(usage(format!("{flag}: there is more than one --callsign, so write CALLSIGN={value}")))
         }
@@ -259,6 +272,13 @@ mod tests {
         let names: Vec<_> =
             fleets(&args).unwrap().into_iter().map(|(name, _, seeds)| (name, seeds.len())).collect();
         assert_eq!(names, [("one".into(), 1), ("two".into(), 2)]);
+    }
+
+    #[test]
+    fn a_fleet_that_was_taken_can_be_admitted() {
+        let args = parse(&["--cluster-name=witness", "--admit=shop/web=7"]).unwrap();
+        assert!(args.fleets().unwrap().is_empty());
+        assert_eq!(args.scoped_admissions(), [("shop/web".parse().unwrap(), 7)].into());
     }
 
     #[test]

@@ -171,6 +171,7 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
         client,
         options,
         lockdown: Default::default(),
+        cluster: None,
         callsigns: Default::default(),
         joiner,
         observer: Arc::new(NoObserver),

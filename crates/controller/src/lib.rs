@@ -51,6 +51,7 @@ mod conditions {
 }
 mod daemon {
     pub(crate) mod callsigns;
+    pub(crate) mod cluster;
     pub(crate) mod context;
     pub(crate) mod planted;
     pub(crate) mod ports;

@@ -1,6 +1,7 @@
 //! The MultiCluster resource: its types, its CRD, its conditions and the names it uses on other objects. It talks
 //! to no API server and decides nothing; what an object asks for is turned into checked settings here and obeyed elsewhere.
 
+mod cluster;
 pub mod conditions;
 #[allow(unreachable_pub, reason = "as below")]
 mod configuration;
@@ -29,6 +30,7 @@ mod spec;
 #[allow(unreachable_pub, reason = "as above")]
 mod status;
 
+pub use cluster::ClusterSettings;
 pub use conditions::ConditionType;
 pub use configuration::{ConfigurationStatus, PauseStatus};
 pub use crd::{crd, crd_yaml};

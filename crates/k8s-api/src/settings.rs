@@ -152,13 +152,21 @@ impl Settings {
 }
 
 impl MultiCluster {
-    /// [`MultiClusterSpec::settings`] as its daemon uses them: with the address that it found at `spec.serviceRef`, as
-    /// the status has it. For whoever reads the object from outside.
+    /// [`MultiClusterSpec::settings`], with a callsign `./NAME` resolved in this object's namespace.
+    pub fn settings(&self) -> Result<Settings, Vec<FieldError>> {
+        let settings = self.spec.settings()?;
+        let callsign = settings.callsign.within(self.metadata.namespace.as_deref().unwrap_or_default());
+        let callsign = callsign.map_err(|error| vec![FieldError::new("metadata.namespace", error)])?;
+        Ok(Settings { callsign, ..settings })
+    }
+
+    /// [`Self::settings`] as its daemon uses them: with the address that it found at `spec.serviceRef` or has for its
+    /// cluster, as the status has it. For whoever reads the object from outside.
     pub fn located_settings(&self) -> Result<Settings, Vec<FieldError>> {
-        let mut settings = self.spec.settings()?;
-        if settings.service.is_some() {
+        let mut settings = self.settings()?;
+        if settings.service.is_some() || (settings.callsign.is_scoped() && settings.advertised.is_none()) {
             let members = self.status.iter().flat_map(|status| &status.members);
-            let own = members.into_iter().find(|member| Some(&member.name) == self.metadata.name.as_ref());
+            let own = members.into_iter().find(|member| Some(&*member.name) == self.member_name());
             let address = own.and_then(|own| own.address.as_deref());
             settings.advertised = address.and_then(|text| PeerAddress::parse(text, settings.port).ok());
         }
@@ -167,7 +175,7 @@ impl MultiCluster {
 }
 
 impl MultiClusterSpec {
-    /// The checked values, or everything that is wrong.
+    /// The checked values, or everything that is wrong. [`MultiCluster::settings`] also resolves the callsign.
     pub fn settings(&self) -> Result<Settings, Vec<FieldError>> {
         let mut wrong = Vec::new();
         let port = self.checked_port(&mut wrong);
@@ -267,7 +275,7 @@ impl MultiClusterSpec {
             wrong.push(FieldError::new("spec.callsign", message));
             return None;
         }
-        Callsign::new(callsign).map_err(|error| wrong.push(FieldError::new("spec.callsign", error))).ok()
+        Callsign::in_spec(callsign).map_err(|error| wrong.push(FieldError::new("spec.callsign", error))).ok()
     }
 
     fn proposal(&self, wrong: &mut Vec<FieldError>) -> FleetConfig {

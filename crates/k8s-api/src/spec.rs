@@ -87,9 +87,13 @@ pub struct MultiClusterSpec {
         merge_strategy = ListMerge::Atomic
     )]
     pub fleet: Vec<String>,
-    /// The name of the fleet. White space, control characters and / % ? # are not allowed.
+    /// The name of the fleet. White space, control characters and / % ? # are not allowed, except in `./NAME` with a DNS
+    /// label: that is the fleet NAMESPACE/NAME, which this member joins with its cluster's identity and name.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 128), regex(pattern = r"^[^\s\x00-\x1f\x7f/%?#]*$"))]
+    #[schemars(
+        length(max = 128),
+        regex(pattern = r"^(\./[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?|[^\s\x00-\x1f\x7f/%?#]*)$")
+    )]
     pub callsign: Option<String>,
     /// Higher leads; the lexically smaller name breaks ties.
     #[serde(default)]

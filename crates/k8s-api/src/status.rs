@@ -13,7 +13,7 @@ use crate::orders::OrderAnswer;
 use crate::serving::ServingStatus;
 
 /// What the daemon of this cluster knows and did. `term`, `epoch`, `vote`, `heldTerm`, `chosen`, `stopping`,
-/// `releasedTerm`, `holder`, `callsign`, `forgotten`, `configuration` and `jobRuns` are its memory across restarts; all else
+/// `releasedTerm`, `holder`, `callsign`, `member`, `forgotten`, `configuration` and `jobRuns` are its memory across restarts; all else
 /// is for people.
 ///
 /// Words that a later version may add to (roles, states) are strings here, so that an older daemon can still read them.
@@ -80,6 +80,9 @@ pub struct MultiClusterStatus {
     /// The fleet that the memory in this status is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub callsign: Option<String>,
+    /// This member's name if it uses its cluster's identity. Absent: the object's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
     /// The highest term this member granted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vote: Option<VoteStatus>,

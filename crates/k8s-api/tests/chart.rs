@@ -80,7 +80,10 @@ fn manager() -> Template {
             "=:8080\n",
             &block("with (.Values.lockdown).defaultServiceAccount", &flag("default-service-account")),
         )
-        .after("optional: true\n", &block("range .Values.extraFleets", fleet))
+        .after("=:8080\n", &block("range (.Values.cluster).peers", &flag("peer")))
+        .after("=:8080\n", &block("with (.Values.cluster).address", &flag("cluster-address")))
+        .after("=:8080\n", &block("with (.Values.cluster).name", &flag("cluster-name")))
+        .after("path: cluster/crl.pem}\n", &block("range .Values.extraFleets", fleet))
 }
 
 /// An argument of the daemon with the current value.

@@ -65,17 +65,9 @@ impl Authority {
         validity: Validity,
         now: SystemTime,
     ) -> Result<Self, PkiError> {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = subject(&format!("flagship {callsign}"), &callsign);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages =
-            vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-        params.subject_alt_names =
-            vec![SanType::URI(Ia5String::try_from(fleet_uri(&trust_domain, &callsign))?)];
-        validity.apply(&mut params, now);
-        let key = KeyPair::generate()?;
-        let certificate = params.self_signed(&key)?.pem();
-        Ok(Self { trust_domain, callsign, certificate, issuer: Issuer::new(params, key) })
+        let subject = subject(&format!("flagship {callsign}"), &format!("flagship fleet {callsign}"));
+        let (certificate, issuer) = self_signed(subject, fleet_uri(&trust_domain, &callsign), validity, now)?;
+        Ok(Self { trust_domain, callsign, certificate, issuer })
     }
 
     /// Takes up an authority that [`Authority::create`] made. `None` if the certificate names no fleet.
@@ -92,18 +84,8 @@ impl Authority {
         validity: Validity,
         now: SystemTime,
     ) -> Result<Issued, PkiError> {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = subject(member.as_str(), &self.callsign);
-        let identity = self.identity(member).to_string();
-        params.subject_alt_names = vec![SanType::URI(Ia5String::try_from(identity)?)];
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
-        params.use_authority_key_identifier_extension = true;
-        validity.apply(&mut params, now);
-        let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        Ok(Issued { certificate, key: key.serialize_pem() })
+        let subject = subject(member.as_str(), &format!("flagship fleet {}", self.callsign));
+        leaf(&self.issuer, subject, self.identity(member).to_string(), validity, now)
     }
 
     /// The identity that a member's certificate carries.
@@ -128,13 +110,52 @@ impl Authority {
     }
 }
 
-fn subject(common_name: &str, callsign: &Callsign) -> DistinguishedName {
+/// A new CA, and its certificate in PEM.
+pub(crate) fn self_signed(
+    subject: DistinguishedName,
+    uri: String,
+    validity: Validity,
+    now: SystemTime,
+) -> Result<(String, Issuer<'static, KeyPair>), PkiError> {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = subject;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages =
+        vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+    params.subject_alt_names = vec![SanType::URI(Ia5String::try_from(uri)?)];
+    validity.apply(&mut params, now);
+    let key = KeyPair::generate()?;
+    Ok((params.self_signed(&key)?.pem(), Issuer::new(params, key)))
+}
+
+/// A new key, and a certificate for both ends of a link.
+pub(crate) fn leaf(
+    issuer: &Issuer<'static, KeyPair>,
+    subject: DistinguishedName,
+    uri: String,
+    validity: Validity,
+    now: SystemTime,
+) -> Result<Issued, PkiError> {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = subject;
+    params.subject_alt_names = vec![SanType::URI(Ia5String::try_from(uri)?)];
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
+    params.use_authority_key_identifier_extension = true;
+    validity.apply(&mut params, now);
+    let key = KeyPair::generate()?;
+    let certificate = params.signed_by(&key, issuer)?.pem();
+    Ok(Issued { certificate, key: key.serialize_pem() })
+}
+
+pub(crate) fn subject(common_name: &str, organization: &str) -> DistinguishedName {
     let mut end = common_name.len().min(MAX_COMMON_NAME);
     while !common_name.is_char_boundary(end) {
         end -= 1;
     }
     let mut subject = DistinguishedName::new();
-    subject.push(DnType::OrganizationName, format!("flagship fleet {callsign}").as_str());
+    subject.push(DnType::OrganizationName, organization);
     subject.push(DnType::CommonName, &common_name[..end]);
     subject
 }
@@ -150,10 +171,14 @@ fn fleet_uri(trust_domain: &TrustDomain, callsign: &Callsign) -> String {
 }
 
 fn fleet_of(certificate: &str) -> Option<(TrustDomain, Callsign)> {
-    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes()).ok()?;
-    let certificate = pem.parse_x509().ok()?;
-    crate::report::uris(&certificate).iter().find_map(|uri| {
+    uris_of(certificate)?.iter().find_map(|uri| {
         let identity: MemberIdentity = format!("{uri}/member/{ANYBODY}").parse().ok()?;
         Some((identity.trust_domain, identity.callsign))
     })
+}
+
+/// The URIs of the first certificate in a text.
+pub(crate) fn uris_of(certificate: &str) -> Option<Vec<String>> {
+    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes()).ok()?;
+    Some(crate::report::uris(&pem.parse_x509().ok()?))
 }

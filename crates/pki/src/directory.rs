@@ -29,13 +29,8 @@ pub fn init(
     dir: &Path,
     force: bool,
 ) -> Result<Written, PkiError> {
-    if let Some((_, twice)) = members.iter().enumerate().find(|(i, m)| members[..*i].contains(m)) {
-        return Err(PkiError::Twice(twice.clone()));
-    }
-    let mut files = vec![
-        NewFile { path: dir.join("ca.key"), content: authority.key(), secret: true },
-        NewFile { path: dir.join("ca.crt"), content: authority.certificate().to_owned(), secret: false },
-    ];
+    each_once(members)?;
+    let mut files = authority_files(dir, authority.certificate(), authority.key());
     for member in members {
         let issued = authority.issue(member, validity, SystemTime::now())?;
         files.extend(member_files(dir, member, authority.certificate(), &issued, secret));
@@ -64,11 +59,23 @@ pub fn add_member(
     finish(member_files(dir, member, &certificate, &issued, secret).into(), vec![member.clone()], force)
 }
 
-fn signer_of(certificates: &str, key: &str, path: &Path) -> Result<String, PkiError> {
+pub(crate) fn signer_of(certificates: &str, key: &str, path: &Path) -> Result<String, PkiError> {
     let malformed = |problem: String| PkiError::Malformed { path: path.to_owned(), problem };
     crate::report::split_pem(certificates)
         .find(|pem| crate::report::key_matches(pem, key))
         .ok_or_else(|| malformed("no certificate in it belongs to ca.key beside it".into()))
+}
+
+pub(crate) fn each_once(names: &[MemberName]) -> Result<(), PkiError> {
+    let twice = names.iter().enumerate().find(|(at, name)| names[..*at].contains(name));
+    twice.map_or(Ok(()), |(_, name)| Err(PkiError::Twice(name.clone())))
+}
+
+pub(crate) fn authority_files(dir: &Path, certificate: &str, key: String) -> Vec<NewFile> {
+    vec![
+        NewFile { path: dir.join("ca.key"), content: key, secret: true },
+        NewFile { path: dir.join("ca.crt"), content: certificate.to_owned(), secret: false },
+    ]
 }
 
 fn read_authority_file(dir: &Path, name: &str, member: &MemberName) -> Result<String, PkiError> {
@@ -82,7 +89,7 @@ fn read_authority_file(dir: &Path, name: &str, member: &MemberName) -> Result<St
     }
 }
 
-fn member_files(
+pub(crate) fn member_files(
     dir: &Path,
     member: &MemberName,
     authority: &str,
@@ -99,7 +106,11 @@ fn member_files(
     ]
 }
 
-fn finish(files: Vec<NewFile>, members: Vec<MemberName>, force: bool) -> Result<Written, PkiError> {
+pub(crate) fn finish(
+    files: Vec<NewFile>,
+    members: Vec<MemberName>,
+    force: bool,
+) -> Result<Written, PkiError> {
     write_all(&files, force)?;
     Ok(Written { members, files: files.into_iter().map(|file| file.path).collect() })
 }

@@ -3,6 +3,7 @@
 
 mod authority;
 mod chain;
+mod cluster;
 mod directory;
 mod error;
 mod files;
@@ -11,6 +12,7 @@ mod secret;
 
 pub use authority::{Authority, Issued, Validity};
 pub use chain::is_issued_by;
+pub use cluster::ClusterAuthority;
 pub use directory::{Written, add_member, init};
 pub use error::PkiError;
 pub use report::{CertificateReport, read_authorities, show};

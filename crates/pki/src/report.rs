@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use flagship_types::{MemberIdentity, TlsNames, format_duration};
+use flagship_types::{ClusterIdentity, MemberIdentity, TlsNames, format_duration};
 use jiff::Timestamp;
 use rcgen::{KeyPair, PublicKeyData};
 use sha2::{Digest, Sha256};
@@ -54,6 +54,11 @@ pub struct CertificateReport {
 }
 
 impl CertificateReport {
+    /// The cluster it is for, if it names exactly one.
+    pub fn cluster(&self) -> Option<ClusterIdentity> {
+        ClusterIdentity::among(self.uris.iter().map(String::as_str))
+    }
+
     /// How long it is still valid: whole days, and more exactly in the last two.
     pub fn time_left(&self, now: Timestamp) -> String {
         let left = self.not_after.as_second() - now.as_second();
@@ -191,9 +196,9 @@ fn validity_warnings(report: &CertificateReport, now: Timestamp) -> Vec<String> 
 
 fn leaf_warnings(report: &CertificateReport, certificate: &X509Certificate<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
-    if report.identity.is_none() {
+    if report.identity.is_none() && report.cluster().is_none() {
         warnings.push(
-            "no URI spiffe://<trust-domain>/fleet/<callsign>/member/<name>: no member can use it".into(),
+            "no URI spiffe://<trust-domain>/fleet/<callsign>/member/<name>, and no single URI spiffe://<trust-domain>/cluster/<name>: no member can use it".into(),
         );
     }
     if matches!(certificate.public_key().parsed(), Ok(PublicKey::RSA(_))) {

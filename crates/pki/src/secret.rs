@@ -19,6 +19,18 @@ impl Default for SecretSettings {
     }
 }
 
+impl SecretSettings {
+    /// Where the daemon's manifests expect a cluster's certificate.
+    pub fn for_cluster() -> Self {
+        Self { name: flagship_types::ClusterIdentity::SECRET.into(), ..Self::default() }
+    }
+
+    /// The Secret as YAML, with a certificate, its key and the CAs to trust.
+    pub fn manifest(&self, authorities: &str, issued: &Issued) -> String {
+        manifest(self, authorities, issued)
+    }
+}
+
 pub(crate) fn manifest(settings: &SecretSettings, authority: &str, issued: &Issued) -> String {
     let mut yaml = format!(
         "apiVersion: v1\nkind: Secret\nmetadata:\n  name: {}\n  namespace: {}\ntype: kubernetes.io/tls\nstringData:\n",

@@ -21,7 +21,7 @@ pub(crate) fn health_router(telemetry: Telemetry) -> Router {
     Router::new()
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
-        .route("/leader/{callsign}", get(leader))
+        .route("/leader/{*callsign}", get(leader))
         .with_state(telemetry)
 }
 

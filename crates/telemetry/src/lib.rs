@@ -32,7 +32,7 @@ pub use fleets::{Fleets, Running};
 pub use leadership::{Leadership, Overheard};
 pub use member::{MemberRecorder, Outcome, Phase};
 pub use metric::{Kind, METRICS, Metric};
-pub use process::{FrameFigures, LinkFigures, Recorder};
+pub use process::{FrameFigures, LinkFigures, Recorder, WitnessFigures};
 pub use readiness::Readiness;
 pub use reference::metrics_reference;
 pub use server::ServeError;

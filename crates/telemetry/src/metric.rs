@@ -131,6 +131,10 @@ metrics! {
     RECONCILE_ERRORS = "reconcile_errors" Counter None, MEMBER, "Work for this member that failed and was tried again";
     APPLY_DURATION = "payload_apply_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "How long applying the whole payload took, by result (success, failure, superseded)";
     DELETE_DURATION = "payload_delete_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "How long deleting the whole payload took, pods included, by result (success, failure, superseded)";
+    WITNESS_FLEETS = "witness_fleets" Gauge None, &[], "Fleets of cluster identities that this witness has taken";
+    WITNESS_FLEET_LIMIT = "witness_fleet_limit" Gauge None, &[], "How many of them it takes at most";
+    WITNESS_CLUSTER_FLEETS = "witness_cluster_fleets" Gauge None, &["peer"], "Those of them that this cluster is a member of";
+    WITNESS_REFUSALS = "witness_fleet_refusals" Counter None, &["peer"], "Requests of this cluster for a fleet that the witness refused";
     API_REQUESTS = "api_requests" Counter None, &["verb", "code"], "Requests to the API server by verb and HTTP status code; code none: no answer";
 }
 

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::metric::{API_REQUESTS, FRAME_BYTES, FRAMES, REFUSED_CONNECTIONS, STATEMENTS};
+use crate::metric::{
+    API_REQUESTS, FRAME_BYTES, FRAMES, REFUSED_CONNECTIONS, STATEMENTS, WITNESS_CLUSTER_FLEETS,
+    WITNESS_FLEET_LIMIT, WITNESS_FLEETS, WITNESS_REFUSALS,
+};
 use crate::page::Page;
 
 /// What the links of the process have carried so far, all peers together.
@@ -33,6 +36,21 @@ pub struct FrameFigures {
     pub bytes: u64,
 }
 
+/// How much of a witness's limit on fleets is used, and by whom.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct WitnessFigures {
+    /// Fleets that count towards the limit.
+    pub fleets: u64,
+    /// The limit.
+    pub limit: u64,
+    /// Fleets by cluster.
+    pub by_cluster: BTreeMap<String, u64>,
+    /// Refused requests by cluster.
+    pub refused: BTreeMap<String, u64>,
+}
+
+type WitnessSource = Box<dyn Fn() -> WitnessFigures + Send + Sync>;
 type LinkSource = Box<dyn Fn() -> LinkFigures + Send + Sync>;
 
 /// Counts for the whole process. Cheap to clone.
@@ -41,6 +59,7 @@ pub struct Recorder {
     /// By verb and status code; code 0: no answer. Bounded by the verbs in the source and 500 codes.
     requests: Arc<Mutex<BTreeMap<(&'static str, u16), u64>>>,
     links: Arc<Mutex<Option<LinkSource>>>,
+    witness: Arc<Mutex<Option<WitnessSource>>>,
 }
 
 impl fmt::Debug for Recorder {
@@ -62,7 +81,20 @@ impl Recorder {
         *self.links.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(source));
     }
 
+    /// Where the figures of a witness with a cluster identity are read at every scrape.
+    pub fn witness_from(&self, source: impl Fn() -> WitnessFigures + Send + Sync + 'static) {
+        *self.witness.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(source));
+    }
+
     pub(crate) fn put(&self, page: &mut Page) {
+        if let Some(source) = &*self.witness.lock().unwrap_or_else(PoisonError::into_inner) {
+            let WitnessFigures { fleets, limit, by_cluster, refused } = source();
+            page.put(WITNESS_FLEETS, &[], fleets);
+            page.put(WITNESS_FLEET_LIMIT, &[], limit);
+            for (metric, counts) in [(WITNESS_CLUSTER_FLEETS, by_cluster), (WITNESS_REFUSALS, refused)] {
+                counts.iter().for_each(|(cluster, count)| page.put(metric, &[cluster], *count));
+            }
+        }
         for ((verb, code), count) in &*self.requests.lock().unwrap_or_else(PoisonError::into_inner) {
             let code = if *code == 0 { "none".into() } else { code.to_string() };
             page.put(API_REQUESTS, &[verb, &code], *count);

@@ -192,6 +192,12 @@ async fn busy_member() -> (Telemetry, Fake, Running) {
         statements_verified: 41,
         statements_refused: 1,
     });
+    telemetry.recorder().witness_from(|| crate::WitnessFigures {
+        fleets: 2,
+        limit: 2,
+        by_cluster: [("east".into(), 2)].into(),
+        refused: [("west".into(), 5)].into(),
+    });
     settle().await;
     (telemetry, fake, guard)
 }

@@ -31,10 +31,12 @@ use crate::io::{CountedTcp, RememberingIo};
 use crate::limits::{CLOSE_LINGER, HANDSHAKE_TIMEOUT, MAX_HEADER_BYTES};
 use crate::listener::Routes;
 use crate::outbox::{Outbox, OutboxStream};
+use crate::reception;
 use crate::session::{First, announce, check_hello, first_frame, linger, linger_after, run};
 use crate::stats::Counters;
 use crate::tls::{
-    CertificateInfo, Explanation, PeerCertificate, Usage, explain, is_anonymous, is_broken, is_server_name,
+    CertificateInfo, Explanation, PeerCertificate, Usage, explain, is_anonymous, is_broken, is_scoped_name,
+    is_server_name,
 };
 
 /// A fatal TLS alert "unrecognized name", as it stands on the wire before any key is agreed on.
@@ -140,11 +142,13 @@ async fn tls_handshake(
         // It may be gone already; then nobody needs the alert.
         let _ = io.write_all(&UNRECOGNIZED_NAME).await;
         drain(io).await;
-        let explanation = Some(no_such_fleet(of_a_fleet));
+        // Clusters dial all their peers for every scoped fleet, and not all of them have it.
+        let is_ordinary = asked.as_deref().is_some_and(is_scoped_name);
+        let explanation = (!is_ordinary).then(|| no_such_fleet(of_a_fleet));
         return Err(Refused { endpoints: routes.all(), explanation });
     };
     *begun = of_a_fleet.then(|| state.clone());
-    let other_fleet = asked.as_deref() != Some(state.server_name.as_str());
+    let other_fleet = state.reception.is_none() && asked.as_deref() != Some(state.server_name.as_str());
     let config = state.tls.load().server.clone();
     match start.into_stream(config).into_fallible().await {
         Ok(tls) => Ok((state, tls)),
@@ -302,6 +306,19 @@ impl Arrival {
         };
         let proven = self.peer.leaf.trust_domain_for(&hello.callsign, &hello.member).is_some();
         let name = proven.then(|| hello.member.clone());
+        if let Some(reception) = &state.reception {
+            let (code, sentence) = match reception::answer(&**reception, state, &self.peer, &hello) {
+                Ok(()) => {
+                    (CloseCode::Standby, format!("fleet {} is starting here: dial again", hello.callsign))
+                }
+                // The reception logs and counts its own refusals.
+                Err((CloseCode::Full, sentence)) => (CloseCode::Full, sentence),
+                Err((code, sentence)) => {
+                    return self.refuse(&outbox, &mut inbound, code, sentence, name).await;
+                }
+            };
+            return self.send_away(&outbox, &mut inbound, code, sentence).await;
+        }
         if let Err(refusal) = check_hello(state, &self.peer, &hello) {
             if refusal.ourselves {
                 // The dialling side, which is us, recognises the Hello and is quiet about it.
@@ -313,7 +330,8 @@ impl Arrival {
             return self.refuse(&outbox, &mut inbound, refusal.code, refusal.sentence, name).await;
         }
         if state.stands_by {
-            return self.stand_by(&outbox, &mut inbound).await;
+            // Without a Hello, which would tell an epoch: another replica has the member's.
+            return self.send_away(&outbox, &mut inbound, CloseCode::Standby, STANDBY_SENTENCE.into()).await;
         }
         // Before the link is in the table, so that nothing can be queued ahead of it.
         outbox.push(hello_frame(&state.our_hello()), std::time::Instant::now());
@@ -330,11 +348,15 @@ impl Arrival {
         }
     }
 
-    /// Sends a proper peer away without a Hello, which would tell an epoch: another replica has the member's. It is
-    /// nothing to tell people; the peer dials again.
-    async fn stand_by(&self, outbox: &Outbox, inbound: &mut Streaming<Frame>) {
-        let code = CloseCode::Standby;
-        outbox.close(code, STANDBY_SENTENCE.to_owned());
+    /// Sends a proper peer away without reporting it; the peer dials again.
+    async fn send_away(
+        &self,
+        outbox: &Outbox,
+        inbound: &mut Streaming<Frame>,
+        code: CloseCode,
+        sentence: String,
+    ) {
+        outbox.close(code, sentence);
         self.answered.cancel();
         self.state.shared.counters.handshake(false, code.as_str());
         linger_after(code, outbox, inbound).await;

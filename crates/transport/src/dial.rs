@@ -92,6 +92,10 @@ impl Failure {
 }
 
 async fn report(state: &EndpointState, address: PeerAddress, failure: Failure) {
+    let absent = RefusalReason::Code(CloseCode::WrongCallsign);
+    if state.callsign.is_scoped() && failure.refusal.as_ref().is_some_and(|(label, _)| *label == absent) {
+        return report_absent(state, address).await;
+    }
     let (reason, refusal) = (failure.sentence, failure.refusal.as_ref().map(|(label, _)| *label));
     match failure.refusal {
         Some((label, peer)) => {
@@ -115,6 +119,17 @@ async fn report(state: &EndpointState, address: PeerAddress, failure: Failure) {
     }
     let failed = LinkEvent::ConnectFailed { address, failure: failure.failure, reason, refusal };
     // If the node is gone nobody wants to know.
+    let _ = state.events.send(failed).await;
+}
+
+/// A peer without this scoped fleet is ordinary: nobody is warned, and the node dials it at its slowest pace.
+async fn report_absent(state: &EndpointState, address: PeerAddress) {
+    let code = CloseCode::WrongCallsign;
+    let failure =
+        if state.is_settled() { ConnectFailure::Rejected(code) } else { ConnectFailure::Unanswered };
+    let reason = format!("it has no member of fleet {}", state.callsign);
+    let failed =
+        LinkEvent::ConnectFailed { address, failure, reason, refusal: Some(RefusalReason::Code(code)) };
     let _ = state.events.send(failed).await;
 }
 

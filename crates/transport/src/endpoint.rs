@@ -21,6 +21,7 @@ use tracing::{debug, warn};
 use crate::limits::{MAX_DIALS, MAX_LINKS};
 use crate::notices::Notices;
 use crate::outbox::{Outbox, Pushed};
+use crate::reception::{self, Reception};
 use crate::resolve::KnownAddresses;
 use crate::stats::Counters;
 use crate::tls::{PeerCertificate, TlsMaterial, Usage, server_name};
@@ -31,6 +32,9 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The same warning is told once an hour.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// Until then a peer without the fleet may just be restarting, and a lease may depend on the next dial.
+const SETTLED_AFTER: Duration = Duration::from_secs(15);
 
 /// What all endpoints of a process share.
 pub(crate) struct Shared {
@@ -125,6 +129,10 @@ pub(crate) struct EndpointState {
     pub(crate) known_addresses: KnownAddresses,
     /// Another replica acts: nobody is taken, and every proper peer is told to dial again.
     pub(crate) stands_by: bool,
+    /// Set if this is no member, and only hears which fleets are asked for.
+    pub(crate) reception: Option<Arc<dyn Reception>>,
+    /// When it was attached, or last lost a link.
+    unsettled: Mutex<Instant>,
     hello: ArcSwap<LocalHello>,
     links: Mutex<LinkTable>,
     notices: Notices,
@@ -151,6 +159,8 @@ impl EndpointState {
             dials: Arc::new(Semaphore::new(MAX_DIALS)),
             known_addresses: KnownAddresses::default(),
             stands_by: false,
+            reception: None,
+            unsettled: Mutex::new(Instant::now()),
             hello: ArcSwap::from_pointee(hello),
             links: Mutex::default(),
             notices: Notices::default(),
@@ -161,6 +171,16 @@ impl EndpointState {
     /// The same member while another replica acts.
     pub(crate) fn standing_by(self) -> Self {
         Self { stands_by: true, ..self }
+    }
+
+    /// The same as the reception of its port.
+    pub(crate) fn receiving(self, reception: Arc<dyn Reception>) -> Self {
+        Self { reception: Some(reception), server_name: reception::ROUTE.into(), ..self }
+    }
+
+    /// Whether it has been attached for a while, and has lost no link meanwhile.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.unsettled.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= SETTLED_AFTER
     }
 
     /// What a new stream says first.
@@ -222,6 +242,7 @@ impl EndpointState {
     }
 
     pub(crate) fn forget(&self, id: LinkId) -> Option<Arc<LinkHandle>> {
+        *self.unsettled.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
         self.table().links.remove(&id)
     }
 

@@ -10,6 +10,7 @@ mod limits;
 mod listener;
 mod notices;
 mod outbox;
+mod reception;
 mod reload;
 mod resolve;
 mod session;
@@ -23,6 +24,7 @@ pub use limits::{
     CLOSE_LINGER, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, LINK_QUEUE, MAX_HANDSHAKES, MAX_LINKS,
     QUEUE_FULL_LIMIT, RELOAD_INTERVAL,
 };
+pub use reception::Reception;
 pub use stats::{FrameCount, HandshakeCount, TransportStats};
 pub use tls::{CertificateInfo, TlsError};
 pub use transport::{

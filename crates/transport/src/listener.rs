@@ -18,8 +18,10 @@ use tracing::{Instrument, debug, debug_span, warn};
 use crate::accept::serve;
 use crate::endpoint::{EndpointState, refused_for_all};
 use crate::limits::MAX_HANDSHAKES;
+use crate::reception;
 use crate::resolve::prepare;
 use crate::stats::Counters;
+use crate::tls::is_scoped_name;
 
 /// Connections that the kernel holds for us.
 const BACKLOG: i32 = 1024;
@@ -37,10 +39,15 @@ impl Routes {
     }
 
     /// The fleet that was asked for. Where only one fleet listens it answers to everybody, because then both
-    /// sides learn in detail what does not match.
+    /// sides learn in detail what does not match. A scoped fleet that is not here goes to the reception, if there is one.
     pub(crate) fn find(&self, server_name: Option<&str>) -> Option<Arc<EndpointState>> {
         let routes = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let only = || routes.values().next().filter(|_| routes.len() == 1);
+        if let Some(name) = server_name.filter(|name| is_scoped_name(name)) {
+            return routes.get(name).or_else(|| routes.get(reception::ROUTE)).cloned();
+        }
+        // Earlier releases take a cluster certificate for that of some other program.
+        let mut plain = routes.values().filter(|state| !state.callsign.is_scoped());
+        let only = || plain.next().filter(|_| plain.next().is_none());
         server_name.and_then(|name| routes.get(name)).or_else(only).cloned()
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use flagship_node::{LinkEnd, LinkEvent, LinkRefusal, PeerHello, RefusalReason};
-use flagship_types::{CloseCode, MemberName, PeerAddress, Verified};
+use flagship_types::{Callsign, CloseCode, MemberName, PeerAddress, Verified};
 use flagship_wire::{Frame, Hello, Incoming, decode, decode_from};
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status, Streaming};
@@ -30,6 +30,16 @@ pub(crate) fn check_hello(
     peer: &PeerCertificate,
     hello: &Hello,
 ) -> Result<(), HelloRefusal> {
+    check_peer(state, peer, hello, &state.callsign)
+}
+
+/// The same for a fleet that need not be the endpoint's.
+pub(crate) fn check_peer(
+    state: &EndpointState,
+    peer: &PeerCertificate,
+    hello: &Hello,
+    fleet: &Callsign,
+) -> Result<(), HelloRefusal> {
     let refuse = |code, sentence| Err(HelloRefusal { code, sentence, ourselves: false });
     let name = &hello.member;
     if !hello.speaks_our_protocol() {
@@ -42,7 +52,7 @@ pub(crate) fn check_hello(
         );
         return refuse(CloseCode::ProtocolTooOld, sentence);
     }
-    if hello.callsign != state.callsign {
+    if hello.callsign != *fleet {
         let sentence = format!(
             "{name} belongs to fleet {}, {} to fleet {}: check spec.callsign and spec.fleet",
             hello.callsign, state.member, state.callsign
@@ -54,7 +64,7 @@ pub(crate) fn check_hello(
             let sentence = format!(
                 "it says it is {name} of fleet {}, its certificate is for {}: mount the certificate of {name}",
                 hello.callsign,
-                peer.names()
+                peer.leaf.names()
             );
             return refuse(CloseCode::IdentityMismatch, sentence);
         }
@@ -135,7 +145,7 @@ pub(crate) async fn announce(
         let sentence = format!(
             "the certificate of {} has expired: it is let in until {grace} after that; {}",
             handle.member,
-            renewal(&state.callsign, &handle.member, None)
+            renewal(state.callsign.as_str(), &handle.member, None)
         );
         state.warn("peer-expired", Some(handle.member.clone()), sentence);
     }

@@ -14,11 +14,12 @@ use flagship_types::{Callsign, CloseCode, Epoch, MemberName};
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{Instrument, debug_span};
+use tracing::{Instrument, debug_span, warn};
 
 use crate::endpoint::{EndpointLinks, EndpointState, Shared};
 use crate::limits::{BIND_PATIENCE, CLOSE_LINGER, EVENT_QUEUE, MAX_HANDSHAKES};
 use crate::listener::{self, Lease, Listener, Reservation};
+use crate::reception::{Reception, any_fleet};
 use crate::reload::watch;
 use crate::stats::TransportStats;
 use crate::tls::{CertificateInfo, TlsDirectory, TlsError, TlsFiles, TlsMaterial};
@@ -152,6 +153,17 @@ impl Drop for Waiting {
     }
 }
 
+/// No node reports for a reception.
+async fn log_events(mut events: mpsc::Receiver<LinkEvent>) {
+    while let Some(event) = events.recv().await {
+        match event {
+            LinkEvent::Refused(refusal) => warn!(reason = refusal.reason.as_str(), "{}", refusal.sentence),
+            LinkEvent::Warning(warning) => warn!("{}", warning.sentence),
+            _ => {}
+        }
+    }
+}
+
 /// Not secret, only different from that of every other process.
 fn random_instance() -> u64 {
     use std::hash::{BuildHasher, Hasher};
@@ -235,6 +247,32 @@ impl Transport {
         let state = EndpointState::new(self.shared.clone(), hello, material, unheard);
         let state = Arc::new(state.standing_by());
         tokio::spawn(watch(Arc::downgrade(&state), state.closed.clone(), files).instrument(span));
+        Ok(Waiting { local: reservation.local, _lease: Lease::new(reservation, state.clone()), state })
+    }
+
+    /// Passes requests for scoped fleets that are not attached to `reception`, until the result is dropped. Needs the
+    /// certificate of `cluster`, whose CAs decide who may ask.
+    pub async fn receive(
+        &self,
+        cluster: MemberName,
+        listen: Listen,
+        reception: Arc<dyn Reception>,
+    ) -> Result<Waiting, AttachError> {
+        let mut places = self.places.lock().await;
+        let (files, material) = self.load(any_fleet(), cluster.clone()).await?;
+        let reservation = self.reserve(&mut places, listen, BIND_PATIENCE).await?;
+        let hello = LocalHello {
+            callsign: any_fleet(),
+            member: cluster,
+            epoch: Epoch(0),
+            address: None,
+            view_hash: 0,
+        };
+        let (events, receiver) = mpsc::channel(EVENT_QUEUE);
+        let state =
+            Arc::new(EndpointState::new(self.shared.clone(), hello, material, events).receiving(reception));
+        tokio::spawn(log_events(receiver));
+        tokio::spawn(watch(Arc::downgrade(&state), state.closed.clone(), files));
         Ok(Waiting { local: reservation.local, _lease: Lease::new(reservation, state.clone()), state })
     }
 

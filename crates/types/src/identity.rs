@@ -103,6 +103,49 @@ impl FromStr for MemberIdentity {
     }
 }
 
+/// A cluster or witness that is a member under its own name in any scoped fleet: the URI
+/// `spiffe://<trust-domain>/cluster/<name>`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClusterIdentity {
+    /// Whose certificates these are.
+    pub trust_domain: TrustDomain,
+    /// The cluster.
+    pub name: MemberName,
+}
+
+impl ClusterIdentity {
+    /// Its files are in this subdirectory of `--tls-dir`, or in `--tls-dir` itself.
+    pub const DIRECTORY: &str = "cluster";
+    /// The Secret that the daemon's manifests mount there.
+    pub const SECRET: &str = "flagship-cluster-tls";
+
+    /// Of this cluster.
+    pub fn new(trust_domain: TrustDomain, name: MemberName) -> Self {
+        Self { trust_domain, name }
+    }
+
+    /// The cluster among the URIs of a certificate. `None` if there are several: its holder would have several votes.
+    pub fn among<'a>(uris: impl IntoIterator<Item = &'a str>) -> Option<Self> {
+        let mut all = uris.into_iter().filter_map(|uri| {
+            let (domain, name) = uri.strip_prefix("spiffe://")?.split_once("/cluster/")?;
+            Some(Self::new(TrustDomain::new(domain).ok()?, MemberName::new(name).ok()?))
+        });
+        all.next().filter(|first| all.all(|other| other == *first))
+    }
+
+    /// Whether it is this member of this fleet.
+    pub fn is(&self, callsign: &Callsign, member: &MemberName) -> bool {
+        callsign.is_scoped() && self.name == *member
+    }
+}
+
+impl fmt::Display for ClusterIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "spiffe://{}/cluster/{}", self.trust_domain, self.name)
+    }
+}
+
 fn percent_decode(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
@@ -141,6 +184,17 @@ mod tests {
             let written = identity(callsign).to_string();
             assert!(written.is_ascii(), "{written}");
             assert_eq!(written.parse(), Ok(identity(callsign)), "{written}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_names_one_cluster_or_none() {
+        let (east, west) = ("spiffe://flagship/cluster/east", "spiffe://flagship/cluster/west");
+        let member = "spiffe://flagship/fleet/cluster/member/west";
+        assert_eq!(ClusterIdentity::among([member, east, east]).unwrap().to_string(), east);
+        assert_eq!(ClusterIdentity::among([east, west]), None);
+        for other in [member, "spiffe://flagship/ns/cluster/east", "spiffe://flagship/cluster/east/sa/web"] {
+            assert_eq!(ClusterIdentity::among([other]), None, "{other}");
         }
     }
 

@@ -18,7 +18,7 @@ mod verified;
 pub use address::{AddressError, PeerAddress};
 pub use causes::with_causes;
 pub use close::CloseCode;
-pub use identity::{IdentityError, MemberIdentity, TrustDomain};
+pub use identity::{ClusterIdentity, IdentityError, MemberIdentity, TrustDomain};
 pub use metadata::{FAILURES_THAT_BAR_FAILBACK, Failback, FleetConfig, Health, Metadata, Mode, Pause, Role};
 pub use name::{Callsign, MemberName, NameError};
 pub use number::{ConfigVersion, Epoch, Incarnation, Rank, Term};

@@ -36,7 +36,7 @@ pub enum NameError {
     },
 }
 
-/// The name of a member: `metadata.name` of its MultiCluster, so an RFC 1123 subdomain of at most 253 bytes.
+/// The name of a member: `metadata.name` of its MultiCluster, or its cluster's name. An RFC 1123 subdomain of at most 253 bytes.
 /// Ordered by bytes, which is what breaks ties inside an election. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberName(Arc<str>);
@@ -67,6 +67,8 @@ impl MemberName {
 
 /// The name of a fleet: all members with the same callsign belong together. 1 to 128 bytes without control
 /// characters; compared byte for byte. Cheap to clone.
+///
+/// A fleet of cluster identities is *scoped*: `NAMESPACE/NAME`. A plain callsign has no `/`, so it never names one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Callsign(Arc<str>);
 
@@ -74,7 +76,10 @@ impl Callsign {
     /// The longest callsign in bytes.
     pub const MAX_BYTES: usize = 128;
 
-    /// Checks and takes a callsign.
+    /// How `spec.callsign` begins for a scoped fleet.
+    pub const RELATIVE: &str = "./";
+
+    /// Checks and takes a plain callsign.
     pub fn new(callsign: &str) -> Result<Self, NameError> {
         let what = "callsign";
         check_length(what, callsign, Self::MAX_BYTES)?;
@@ -88,10 +93,63 @@ impl Callsign {
         }
     }
 
+    /// The fleet `NAMESPACE/NAME`. Two DNS labels always fit into [`Self::MAX_BYTES`].
+    pub fn scoped(namespace: &str, name: &str) -> Result<Self, NameError> {
+        check_label("the callsign's namespace", namespace)?;
+        check_label("the callsign's name", name)?;
+        Ok(Self(format!("{namespace}/{name}").into()))
+    }
+
+    /// Reads `spec.callsign`: a plain callsign, or `./NAME`. No certificate is valid for the latter before
+    /// [`Self::within`] has resolved it.
+    pub fn in_spec(text: &str) -> Result<Self, NameError> {
+        match text.strip_prefix(Self::RELATIVE) {
+            Some(name) => check_label("the name after ./", name).map(|()| Self(text.into())),
+            None => Self::new(text),
+        }
+    }
+
+    /// The fleet that this callsign means in a namespace.
+    pub fn within(&self, namespace: &str) -> Result<Self, NameError> {
+        self.0
+            .strip_prefix(Self::RELATIVE)
+            .map_or_else(|| Ok(self.clone()), |name| Self::scoped(namespace, name))
+    }
+
+    /// Namespace and name of a scoped fleet.
+    pub fn scope(&self) -> Option<(&str, &str)> {
+        self.0.split_once('/').filter(|_| !self.0.starts_with(Self::RELATIVE))
+    }
+
+    /// Whether it is a fleet of cluster identities.
+    pub fn is_scoped(&self) -> bool {
+        self.scope().is_some()
+    }
+
+    /// A plain callsign or `NAMESPACE/NAME`, as peers, records and `--fleet` name a fleet.
+    fn parse(text: &str) -> Result<Self, NameError> {
+        text.split_once('/')
+            .map_or_else(|| Self::new(text), |(namespace, name)| Self::scoped(namespace, name))
+    }
+
     /// The callsign as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
+}
+
+fn check_label(what: &'static str, label: &str) -> Result<(), NameError> {
+    check_length(what, label, 63)?;
+    let is_bad = |(at, c): &(usize, char)| match c {
+        'a'..='z' | '0'..='9' => false,
+        '-' => *at == 0 || at + 1 == label.len(),
+        _ => true,
+    };
+    let expected = "only lower-case letters, digits and '-' are allowed, with a letter or digit at both ends";
+    label
+        .char_indices()
+        .find(is_bad)
+        .map_or(Ok(()), |(_, found)| Err(NameError::Character { what, found, expected }))
 }
 
 fn check_length(what: &'static str, name: &str, max: usize) -> Result<(), NameError> {
@@ -103,7 +161,7 @@ fn check_length(what: &'static str, name: &str, max: usize) -> Result<(), NameEr
 }
 
 macro_rules! text {
-    ($($name:ident),*) => {$(
+    ($($name:ident: $parse:ident),*) => {$(
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str(&self.0)
@@ -117,12 +175,12 @@ macro_rules! text {
         impl std::str::FromStr for $name {
             type Err = NameError;
             fn from_str(s: &str) -> Result<Self, NameError> {
-                Self::new(s)
+                Self::$parse(s)
             }
         }
     )*};
 }
-text!(MemberName, Callsign);
+text!(MemberName: new, Callsign: parse);
 
 #[cfg(test)]
 mod tests {
@@ -135,6 +193,39 @@ mod tests {
         }
         for bad in ["", "New", "-a", "a-", "a_b", "a/b", "é", &"a".repeat(254)] {
             assert!(MemberName::new(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_relative_callsign_is_another_fleet_in_each_namespace() {
+        let fleet = |text: &str, namespace: &str| Callsign::in_spec(text).unwrap().within(namespace).unwrap();
+        assert_eq!(fleet("./web", "shop").scope(), Some(("shop", "web")));
+        assert_ne!(fleet("./web", "shop"), fleet("./web", "blog"));
+        assert_ne!(fleet("./b-c", "a"), fleet("./c", "a-b"));
+        assert_eq!(fleet("web", "shop"), fleet("web", "blog"));
+        assert!(!Callsign::in_spec("./web").unwrap().is_scoped());
+        let longest = fleet(&format!("./{}", "n".repeat(63)), &"s".repeat(63));
+        assert!(longest.as_str().len() <= Callsign::MAX_BYTES);
+        assert_eq!(longest.as_str().parse(), Ok(longest));
+    }
+
+    #[test]
+    fn a_spec_cannot_name_another_namespace() {
+        for bad in [
+            "blog/web",
+            "./blog/web",
+            "../web",
+            "./",
+            "./..",
+            "./Web",
+            "./-a",
+            "./a-",
+            &format!("./{}", "n".repeat(64)),
+        ] {
+            assert!(Callsign::in_spec(bad).is_err(), "{bad}");
+        }
+        for bad in ["./web", "/web", "shop/", "a/b/c", "../x"] {
+            assert!(bad.parse::<Callsign>().is_err(), "{bad}");
         }
     }
 

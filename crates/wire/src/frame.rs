@@ -170,7 +170,9 @@ impl TryFrom<pb::Hello> for Hello {
         Ok(Self {
             protocol_min: hello.protocol_min,
             protocol_max: hello.protocol_max,
-            callsign: Callsign::new(&hello.callsign)
+            callsign: hello
+                .callsign
+                .parse::<Callsign>()
                 .map_err(|e| DecodeError::new("hello.callsign", e.to_string()))?,
             member: member("hello.member", &hello.member)?,
             epoch: Epoch(hello.epoch),

@@ -1,5 +1,6 @@
 //! One fleet's record, in memory and in its file.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -36,6 +37,8 @@ struct Kept {
     memory: Option<Memory>,
     /// What the file has for certain; `None`: nothing, or it is not known after a write that failed.
     durable: Option<Memory>,
+    /// The file was deleted, and its name may be that of a new record by now.
+    is_removed: bool,
 }
 
 impl FleetFile {
@@ -56,7 +59,7 @@ impl FleetFile {
         {
             return Err(StateError::OtherFleet { file: path, found: memory.callsign.clone(), callsign });
         }
-        let state = Mutex::new(Kept { durable: memory.clone(), memory });
+        let state = Mutex::new(Kept { durable: memory.clone(), memory, is_removed: false });
         Ok(Self { dir, path, callsign, state })
     }
 
@@ -89,6 +92,16 @@ impl FleetFile {
         self.edit(|memory| memory.peers = peers)
     }
 
+    /// Deletes the file. Every later write fails, so a node that is still ending grants nothing. Blocks.
+    pub(crate) fn remove(&self) -> Result<(), StateError> {
+        let mut kept = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.is_removed = true;
+        match std::fs::remove_file(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(StateError::io("remove", &self.path)),
+        }
+    }
+
     /// Returns only when the record would survive the loss of the machine. Blocks.
     fn store(&self, record: DurableRecord) -> Result<(), StateError> {
         self.edit(|memory| {
@@ -109,6 +122,9 @@ impl FleetFile {
     }
 
     fn write(&self, kept: &mut Kept, memory: Memory) -> Result<(), StateError> {
+        if kept.is_removed {
+            return Err(StateError::io("write", &self.path)(io::ErrorKind::NotFound.into()));
+        }
         if kept.durable.as_ref() == Some(&memory) {
             kept.memory = Some(memory);
             return Ok(());

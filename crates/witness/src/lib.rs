@@ -4,11 +4,13 @@
 mod error;
 mod file;
 mod format;
+mod intake;
 mod ports;
 mod serve;
 mod state_dir;
 mod telling;
 
 pub use error::StateError;
+pub use intake::{Intake, IntakeFigures, IntakeSettings};
 pub use ports::{Joined, Joiner};
 pub use serve::{FleetSettings, Settings, Witness, WitnessError};

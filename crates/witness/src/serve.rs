@@ -21,12 +21,13 @@ use tracing::{Instrument as _, info, info_span, warn};
 
 use crate::error::StateError;
 use crate::file::{FileStore, FleetFile, Start};
+use crate::intake::{Intake, IntakeSettings};
 use crate::ports::{Joined, Joiner};
 use crate::state_dir::StateDir;
 use crate::telling::Teller;
 
 /// How long after a failure a join is tried again. Certificates that are brought in are found this soon.
-const RETRY: Duration = Duration::from_secs(5);
+pub(crate) const RETRY: Duration = Duration::from_secs(5);
 /// What a process that ends asks the others to wait for it.
 const AWAY_GRACE: Duration = Duration::from_secs(30);
 /// What a node that is started again asks for: it takes well under a second.
@@ -82,6 +83,8 @@ pub enum WitnessError {
 pub struct Witness {
     settings: Settings,
     files: Vec<Arc<FleetFile>>,
+    dir: Arc<StateDir>,
+    intake: Option<Intake>,
 }
 
 impl Witness {
@@ -91,7 +94,13 @@ impl Witness {
         let open =
             |fleet: &FleetSettings| FleetFile::open(Arc::clone(&dir), fleet.callsign.clone()).map(Arc::new);
         let files = settings.fleets.iter().map(open).collect::<Result<_, _>>()?;
-        Ok(Self { settings, files })
+        Ok(Self { settings, files, dir, intake: None })
+    }
+
+    /// Also serves the scoped fleets that have a record, and those that the result is asked for. Blocks.
+    pub fn take_fleets(&mut self, settings: IntakeSettings) -> Result<Intake, StateError> {
+        let intake = Intake::new(settings, Arc::clone(&self.dir))?;
+        Ok(self.intake.insert(intake).clone())
     }
 
     /// Serves all fleets until `stop`; announces its absence then.
@@ -100,15 +109,20 @@ impl Witness {
         let settings = Arc::new(self.settings);
         for (fleet, file) in settings.fleets.iter().zip(self.files) {
             let span = info_span!("witness", callsign = %fleet.callsign);
-            let seat = Seat {
-                settings: Arc::clone(&settings),
-                fleet: fleet.clone(),
-                file,
-                joiner: Arc::clone(&joiner),
-                stop: stop.clone(),
-                teller: Teller::default(),
-            };
-            seats.spawn(seat.serve().instrument(span));
+            let seat =
+                Seat::new(Arc::clone(&settings), fleet.clone(), file, Arc::clone(&joiner), stop.clone());
+            seats.spawn(async move { _ = seat.serve().instrument(span).await });
+        }
+        while let Some(intake) = self.intake.as_ref().filter(|_| !stop.is_cancelled()) {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                Some(ended) = seats.join_next() => ended?,
+                fleets = intake.arrivals() => for callsign in fleets {
+                    let span = info_span!("witness", %callsign);
+                    let serve = intake.clone().serve(callsign, Arc::clone(&settings), Arc::clone(&joiner), stop.clone());
+                    seats.spawn(serve.instrument(span));
+                },
+            }
         }
         while let Some(ended) = seats.join_next().await {
             ended?;
@@ -118,13 +132,15 @@ impl Witness {
 }
 
 /// The witness's place in one fleet.
-struct Seat {
+pub(crate) struct Seat {
     settings: Arc<Settings>,
     fleet: FleetSettings,
     file: Arc<FleetFile>,
     joiner: Arc<dyn Joiner>,
     stop: CancellationToken,
     teller: Teller,
+    /// Set if the fleet came through it, and so may go again.
+    pub(crate) intake: Option<Intake>,
 }
 
 /// A node that runs.
@@ -137,34 +153,48 @@ struct Running {
     remembered: Vec<KnownMember>,
     remember_at: Option<Instant>,
     name_in_use_since: Option<Instant>,
+    unlinked_since: Option<Instant>,
 }
 
 /// Why a node ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+pub(crate) enum Outcome {
     /// The process was told to.
     Stopped,
     /// It has to ask anew whether another process has its name.
     Renamed,
+    /// Its fleet no longer exists.
+    Gone,
     /// By itself.
     Ended,
 }
 
 impl Seat {
-    async fn serve(mut self) {
+    pub(crate) fn new(
+        settings: Arc<Settings>,
+        fleet: FleetSettings,
+        file: Arc<FleetFile>,
+        joiner: Arc<dyn Joiner>,
+        stop: CancellationToken,
+    ) -> Self {
+        Self { settings, fleet, file, joiner, stop, teller: Teller::default(), intake: None }
+    }
+
+    /// Until the process stops or the fleet is gone.
+    pub(crate) async fn serve(mut self) -> Outcome {
         let stop = self.stop.clone();
         // An epoch that was stored for a join that failed is used for the next one.
         let mut unused = None;
         loop {
             let joined = tokio::select! {
                 biased;
-                () = stop.cancelled() => return,
+                () = stop.cancelled() => return Outcome::Stopped,
                 joined = self.join(&mut unused) => joined,
             };
             match joined {
                 Ok(running) => {
-                    if self.attend(running).await == Outcome::Stopped {
-                        return;
+                    if let outcome @ (Outcome::Stopped | Outcome::Gone) = self.attend(running).await {
+                        return outcome;
                     }
                 }
                 Err(sentence) => self.teller.tell_trouble(&format!(
@@ -175,7 +205,7 @@ impl Seat {
             }
             tokio::select! {
                 biased;
-                () = stop.cancelled() => return,
+                () = stop.cancelled() => return Outcome::Stopped,
                 () = sleep(RETRY) => {}
             }
         }
@@ -188,6 +218,7 @@ impl Seat {
             Some((_, start)) => start,
             None => self.begin(member.clone()).await?,
         };
+        self.count(&start.known);
         let machine = self.machine(&member, &start);
         let store = Arc::new(FileStore(Arc::clone(&self.file)));
         match self.joiner.join(machine, store).await {
@@ -204,6 +235,7 @@ impl Seat {
                     remembered: start.known,
                     remember_at: None,
                     name_in_use_since: None,
+                    unlinked_since: None,
                 })
             }
             Err(sentence) => {
@@ -322,6 +354,9 @@ impl Seat {
             if self.look(&mut running) {
                 break Outcome::Renamed;
             }
+            if self.is_gone(&mut running) {
+                break Outcome::Gone;
+            }
         };
         self.end(outcome, running).await;
         outcome
@@ -349,6 +384,24 @@ impl Seat {
         running.name_in_use_since.get_or_insert_with(Instant::now).elapsed() >= NAME_IN_USE_AGAIN
     }
 
+    fn is_gone(&self, running: &mut Running) -> bool {
+        let Some(intake) = &self.intake else { return false };
+        let snapshot = running.node.snapshot();
+        if snapshot.members.iter().any(|member| member.linked && member.name != snapshot.member) {
+            running.unlinked_since = None;
+            return false;
+        }
+        let all_left = running.remembered.is_empty() && peers(&snapshot, &[]).is_empty();
+        running.unlinked_since.get_or_insert_with(Instant::now).elapsed() >= intake.patience(all_left)
+    }
+
+    /// Lets the intake count the fleet for these clusters.
+    fn count(&self, peers: &[KnownMember]) {
+        if let Some(intake) = &self.intake {
+            intake.set_members(&self.fleet.callsign, peers);
+        }
+    }
+
     async fn remember(&self, running: &mut Running) {
         running.remember_at = None;
         let peers = peers(&running.node.snapshot(), &running.remembered);
@@ -358,7 +411,10 @@ impl Seat {
             .map_err(|error| error.to_string())
             .and_then(|result| result.map_err(|error| error.to_string()))
         {
-            Ok(()) => running.remembered = peers,
+            Ok(()) => {
+                self.count(&peers);
+                running.remembered = peers;
+            }
             Err(error) => {
                 warn!(error, "cannot store who is in the fleet; it is tried again");
                 running.remember_at = Some(Instant::now() + WRITE_AGAIN);
@@ -368,7 +424,7 @@ impl Seat {
 
     async fn end(&mut self, outcome: Outcome, mut running: Running) {
         match outcome {
-            Outcome::Stopped => self.close(AWAY_GRACE, &mut running).await,
+            Outcome::Stopped | Outcome::Gone => self.close(AWAY_GRACE, &mut running).await,
             Outcome::Renamed => self.close(REJOIN_GRACE, &mut running).await,
             Outcome::Ended => warn!("the node ended unexpectedly; it is started again"),
         }
@@ -418,4 +474,4 @@ fn peers(snapshot: &Snapshot, before: &[KnownMember]) -> Vec<KnownMember> {
 
 #[cfg(test)]
 #[path = "serve_tests.rs"]
-mod tests;
+pub(crate) mod tests;

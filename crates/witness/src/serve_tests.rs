@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use super::*;
 
 /// Links to nobody.
-struct Alone;
+pub(crate) struct Alone;
 
 impl Links for Alone {
     fn connect(&self, _: &PeerAddress) {}
@@ -53,7 +53,7 @@ impl Joiner for Second {
     }
 }
 
-fn settings(member: Option<&str>) -> Settings {
+pub(crate) fn settings(member: Option<&str>) -> Settings {
     Settings {
         fleets: vec![FleetSettings {
             callsign: "federation".parse().unwrap(),
@@ -68,7 +68,7 @@ fn settings(member: Option<&str>) -> Settings {
 }
 
 fn seat(dir: &Path, settings: Settings, joiner: &Arc<Second>) -> Seat {
-    let Witness { settings, files } = Witness::open(settings, dir).unwrap();
+    let Witness { settings, files, .. } = Witness::open(settings, dir).unwrap();
     Seat {
         fleet: settings.fleets[0].clone(),
         settings: Arc::new(settings),
@@ -76,6 +76,7 @@ fn seat(dir: &Path, settings: Settings, joiner: &Arc<Second>) -> Seat {
         joiner: Arc::<Second>::clone(joiner),
         stop: joiner.stop.clone(),
         teller: Teller::default(),
+        intake: None,
     }
 }
 

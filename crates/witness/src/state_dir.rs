@@ -14,6 +14,8 @@ use crate::format::MAX_BYTES;
 const LOCK: &str = "flagship.lock";
 /// What a write that was cut short leaves behind begins so.
 const UNFINISHED: &str = ".flagship-unfinished-";
+/// Stands for the `/` of a scoped fleet in a file name.
+const SLASH: &str = "%2F";
 
 /// A directory that is this process's own.
 #[derive(Debug)]
@@ -56,9 +58,22 @@ impl StateDir {
         Ok(())
     }
 
-    /// Where a fleet's record is. A callsign holds neither `/` nor control characters, and is at most 128 bytes long.
+    /// Where a fleet's record is. A callsign holds neither `%` nor control characters, and is at most 128 bytes long.
     pub(crate) fn file_of(&self, callsign: &Callsign) -> PathBuf {
-        self.path.join(format!("fleet-{callsign}.json"))
+        self.path.join(format!("fleet-{}.json", callsign.as_str().replace('/', SLASH)))
+    }
+
+    /// The scoped fleets that have a record here.
+    pub(crate) fn scoped_fleets(&self) -> Result<Vec<Callsign>, StateError> {
+        let mut fleets = Vec::new();
+        for entry in fs::read_dir(&self.path).map_err(StateError::io("list", &self.path))? {
+            let file = entry.map_err(StateError::io("list", &self.path))?.file_name();
+            let fleet = file
+                .to_str()
+                .and_then(|file| file.strip_prefix("fleet-")?.strip_suffix(".json")?.split_once(SLASH));
+            fleets.extend(fleet.and_then(|(namespace, name)| Callsign::scoped(namespace, name).ok()));
+        }
+        Ok(fleets)
     }
 
     /// The content of a file, or a little more than the most that a record has; `None` if it is not there.

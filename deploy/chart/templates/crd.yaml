@@ -121,10 +121,12 @@ spec:
                       rule: duration(self) >= duration('1s') && duration(self) <= duration('24h')
                 type: object
               callsign:
-                description: "The name of the fleet. White space, control characters and / % ? # are not allowed."
+                description: |-
+                  The name of the fleet. White space, control characters and / % ? # are not allowed, except in `./NAME` with a DNS
+                  label: that is the fleet NAMESPACE/NAME, which this member joins with its cluster's identity and name.
                 maxLength: 128
                 nullable: true
-                pattern: ^[^\s\x00-\x1f\x7f/%?#]*$
+                pattern: ^(\./[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?|[^\s\x00-\x1f\x7f/%?#]*)$
                 type: string
               candidate:
                 description: |-
@@ -729,7 +731,7 @@ spec:
               ready: false
             description: |-
               What the daemon of this cluster knows and did. `term`, `epoch`, `vote`, `heldTerm`, `chosen`, `stopping`,
-              `releasedTerm`, `holder`, `callsign`, `forgotten`, `configuration` and `jobRuns` are its memory across restarts; all else
+              `releasedTerm`, `holder`, `callsign`, `member`, `forgotten`, `configuration` and `jobRuns` are its memory across restarts; all else
               is for people.
               
               Words that a later version may add to (roles, states) are strings here, so that an older daemon can still read them.
@@ -1102,6 +1104,10 @@ spec:
                 default: false
                 description: Whether this member leads.
                 type: boolean
+              member:
+                description: "This member's name if it uses its cluster's identity. Absent: the object's name."
+                nullable: true
+                type: string
               memberCounts:
                 description: How many members there are.
                 nullable: true

@@ -87,6 +87,15 @@ spec:
             - --leader-elect
             - --health-probe-bind-address=:8081
             - --metrics-bind-address=:8080
+{{- with (.Values.cluster).name }}
+            - {{ print "--cluster-name=" . | quote }}
+{{- end }}
+{{- with (.Values.cluster).address }}
+            - {{ print "--cluster-address=" . | quote }}
+{{- end }}
+{{- range (.Values.cluster).peers }}
+            - {{ print "--peer=" . | quote }}
+{{- end }}
 {{- with (.Values.lockdown).defaultServiceAccount }}
             - {{ print "--default-service-account=" . | quote }}
 {{- end }}
@@ -148,6 +157,15 @@ spec:
               - secret:
                   name: flagship-tls
                   optional: true
+              - secret:
+                  name: flagship-cluster-tls
+                  optional: true
+                  items:
+                    - {key: ca.crt, path: cluster/ca.crt}
+                    - {key: tls.crt, path: cluster/tls.crt}
+                    - {key: tls.key, path: cluster/tls.key}
+                    - {key: trust.crt, path: cluster/trust.crt}
+                    - {key: crl.pem, path: cluster/crl.pem}
 {{- range .Values.extraFleets }}
               - secret:
                   name: {{ quote .secretName }}

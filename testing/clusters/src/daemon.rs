@@ -106,6 +106,20 @@ impl Flagship {
         }
         self.run(&args).map(drop)
     }
+
+    /// Puts a cluster certificate from a new CA into `dir/NAME/cluster` for each name (`flagship pki init-clusters`).
+    ///
+    /// # Errors
+    /// If the command fails.
+    pub fn add_cluster_certificates(&self, names: &[&str], dir: &Path) -> Result<()> {
+        let pki = dir.join(".clusters");
+        let mut args =
+            vec!["pki", "init-clusters", "--out", pki.to_str().context("the directory's name is not UTF-8")?];
+        args.extend(names.iter().flat_map(|name| ["--cluster", name]));
+        self.run(&args)?;
+        let mount = |name: &&str| std::fs::rename(pki.join(name), dir.join(name).join("cluster"));
+        names.iter().try_for_each(mount).context("move a cluster's certificate")
+    }
 }
 
 /// `$FLAGSHIP_BIN`, if that is set.

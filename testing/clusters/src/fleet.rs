@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
@@ -20,6 +20,8 @@ use crate::witness::{Witness, WitnessPlan};
 
 /// The fleet's name in `testing/manifests`.
 pub const CALLSIGN: &str = "federation";
+
+const CLUSTER_NAME: &str = "--cluster-name=";
 
 /// A member to be: its MultiCluster object, and where its cluster lives.
 #[derive(Clone, Debug)]
@@ -147,6 +149,24 @@ impl Layout {
         self
     }
 
+    /// Gives every daemon and the witness a cluster identity too, with all the others as its peers.
+    ///
+    /// # Errors
+    /// If a plan has no address.
+    pub fn with_cluster_identities(mut self) -> Result<Self> {
+        let mut peers = self.plans.iter().map(Plan::address).collect::<Result<Vec<_>>>()?;
+        peers.extend(self.witness.iter().map(|witness| witness.address));
+        for plan in &mut self.plans {
+            let own =
+                [format!("{CLUSTER_NAME}{}", plan.name()), format!("--cluster-address={}", plan.address()?)];
+            plan.args.extend(own.into_iter().chain(peers.iter().map(|peer| format!("--peer={peer}"))));
+        }
+        if let Some(witness) = &mut self.witness {
+            witness.args.push(format!("{CLUSTER_NAME}{}", witness.name));
+        }
+        Ok(self)
+    }
+
     /// The same fleet with a short lease and stop grace in place of the defaults. Call it after [`Self::in_quorum`].
     #[must_use]
     pub fn with_fast_timings(mut self) -> Self {
@@ -196,6 +216,9 @@ impl Fleet {
         let mut names: Vec<&str> = plans.iter().map(Plan::name).collect();
         names.extend(witness.iter().map(|witness| witness.name.as_str()));
         flagship.make_certificates(CALLSIGN, &names, &tls_dir)?;
+        if plans.iter().flat_map(|plan| &plan.args).any(|arg| arg.starts_with(CLUSTER_NAME)) {
+            flagship.add_cluster_certificates(&names, &tls_dir)?;
+        }
         let mut members = Vec::with_capacity(plans.len());
         for (plan, cluster) in plans.into_iter().zip(clusters) {
             let options = daemon::Options::new(&tls_dir.join(plan.name()));
@@ -227,6 +250,24 @@ impl Fleet {
 
     fn places_but<'a>(&'a self, name: &'a str) -> impl Iterator<Item = Place<'a>> {
         self.places().filter(move |place| place.name() != name)
+    }
+
+    /// The ids of all daemons' processes and of the witness's, to tell whether one has restarted.
+    ///
+    /// # Errors
+    /// If one does not run.
+    pub async fn pids(&self) -> Result<Vec<u32>> {
+        let mut pids = Vec::new();
+        for member in &self.members {
+            for daemon in member.daemons() {
+                ensure!(daemon.is_running(&member.cluster).await?, "a daemon of {} has ended", member.name());
+                pids.push(daemon.pid(&member.cluster).await?);
+            }
+        }
+        if let Some(witness) = &self.witness {
+            pids.push(witness.pid().await?.context("the witness has ended")?);
+        }
+        Ok(pids)
     }
 
     /// The member of this name.

@@ -26,13 +26,15 @@ pub struct WitnessPlan {
     pub name: String,
     /// Its address on the members' network.
     pub address: Ipv4Addr,
+    /// Further flags.
+    pub args: Vec<String>,
 }
 
 impl WitnessPlan {
     /// The one of the documentation.
     #[must_use]
     pub fn new() -> Self {
-        Self { name: "witness".to_owned(), address: Ipv4Addr::new(172, 18, 100, 240) }
+        Self { name: "witness".to_owned(), address: Ipv4Addr::new(172, 18, 100, 240), args: Vec::new() }
     }
 }
 
@@ -74,7 +76,7 @@ impl Witness {
             Supervisor::start(start.supervisor, &dir.join(SOCKET), &dir.join("supervisor.log"), true).await?;
         network.plug(plan.address, supervisor.pid())?;
         let members: Vec<String> = start.members.iter().map(Ipv4Addr::to_string).collect();
-        let argv = vec![
+        let mut argv = vec![
             start.flagship.path().display().to_string(),
             "witness".to_owned(),
             format!("--callsign={}", start.callsign),
@@ -83,6 +85,7 @@ impl Witness {
             format!("--fleet={}", members.join(",")),
             format!("--service-address={}", plan.address),
         ];
+        argv.extend(plan.args.iter().cloned());
         let witness = Self { plan, dir: start.dir, argv, supervisor };
         witness.start_again().await?;
         Ok(witness)
@@ -146,6 +149,18 @@ impl Witness {
         self.supervisor.signal(PROCESS, signal).await?;
         self.supervisor.wait(PROCESS, END_TIMEOUT).await?.context("the witness still runs")?;
         Ok(())
+    }
+
+    /// Its process id; `None` if it has ended.
+    ///
+    /// # Errors
+    /// If its supervisor does not answer.
+    pub async fn pid(&self) -> Result<Option<u32>> {
+        let processes = self.supervisor.list().await?;
+        Ok(processes
+            .iter()
+            .find(|process| process.name == PROCESS && process.running)
+            .map(|process| process.pid))
     }
 
     /// Its log, over all restarts.

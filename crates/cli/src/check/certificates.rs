@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flagship_pki::{CertificateReport, SecretSettings, is_issued_by, read_authorities, show};
-use flagship_types::{Callsign, MemberIdentity, TlsNames};
+use flagship_types::{Callsign, ClusterIdentity, MemberIdentity, MemberName, TlsNames, TrustDomain};
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -50,10 +50,11 @@ pub(crate) struct Place {
 impl Material {
     /// Whether one of its identities is this member's.
     pub(crate) fn is_for(&self, callsign: &str, member: &str) -> bool {
-        // Most URIs are of other members, and need not be parsed.
-        let uris = self.uris().iter().filter(|uri| uri.ends_with(member));
-        uris.filter_map(|uri| uri.parse::<MemberIdentity>().ok())
-            .any(|identity| identity.callsign.as_str() == callsign && identity.member.as_str() == member)
+        names_member(self.uris(), callsign, member)
+    }
+
+    pub(crate) fn cluster(&self) -> Option<ClusterIdentity> {
+        ClusterIdentity::among(self.uris().iter().map(String::as_str))
     }
 
     /// The fleets of all its identities.
@@ -70,13 +71,48 @@ impl Material {
         self.reports.iter().find(|report| !report.is_authority)?.identity.as_ref()
     }
 
+    /// Fleet, trust domain and name of its first member, or else of its cluster.
+    fn holder(&self) -> Option<(&str, TrustDomain, MemberName)> {
+        let member =
+            self.identity().map(|id| (id.callsign.as_str(), id.trust_domain.clone(), id.member.clone()));
+        member.or_else(|| self.cluster().map(|cluster| (ALL_SCOPED, cluster.trust_domain, cluster.name)))
+    }
+
     fn fleet(&self) -> Option<&str> {
-        Some(self.identity()?.callsign.as_str())
+        Some(self.holder()?.0)
     }
 
     fn trusts(&self, other: &Self) -> bool {
         is_issued_by(&other.certificate, &self.authorities)
     }
+}
+
+/// In place of a callsign, for certificates that are valid in all scoped fleets.
+const ALL_SCOPED: &str = "*/*";
+/// Where the manual keeps the CA of the clusters.
+const CLUSTERS_CA: &str = "pki-clusters";
+
+/// Whether it is a fleet of cluster identities.
+pub(crate) fn is_scoped(callsign: &str) -> bool {
+    callsign.contains('/')
+}
+
+/// Whether the URIs of a certificate make it this member's.
+pub(crate) fn names_member(uris: &[String], callsign: &str, member: &str) -> bool {
+    if is_scoped(callsign) {
+        let cluster = ClusterIdentity::among(uris.iter().map(String::as_str));
+        return cluster.is_some_and(|cluster| cluster.name.as_str() == member);
+    }
+    // Most URIs are of other members, and need not be parsed.
+    let uris = uris.iter().filter(|uri| uri.ends_with(member));
+    uris.filter_map(|uri| uri.parse::<MemberIdentity>().ok())
+        .any(|identity| identity.callsign.as_str() == callsign && identity.member.as_str() == member)
+}
+
+/// Where the CA for this fleet is taken to be.
+fn ca_directory<'a>(callsign: &str, pki: &'a Path) -> &'a Path {
+    let is_for_clusters = || matches!(flagship_pki::ClusterAuthority::open(pki), Ok(Some(_)));
+    if is_scoped(callsign) && !is_for_clusters() { Path::new(CLUSTERS_CA) } else { pki }
 }
 
 /// Everything below a directory, as `flagship pki init` writes it or `--tls-dir` holds it.
@@ -231,7 +267,14 @@ pub(crate) fn check(
     pki: &Path,
 ) -> Vec<Finding> {
     let mut findings: Vec<Finding> = materials.iter().flat_map(|material| judge(material, pki)).collect();
+    // A cluster has one certificate for all its scoped fleets.
+    let mut clusters = BTreeSet::new();
     for object in objects {
+        if is_scoped(object.callsign())
+            && (object.object.member_name().is_none() || !clusters.insert((&object.context, &object.name)))
+        {
+            continue;
+        }
         let has = materials.iter().any(|material| {
             let near = material.secret.as_ref().is_none_or(|place| place.context == object.context);
             near && material.is_for(object.callsign(), &object.name)
@@ -247,6 +290,16 @@ pub(crate) fn check(
 
 fn missing(object: &Located, materials: &[Material], pki: &Path) -> Finding {
     let (member, callsign, context) = (&object.name, object.callsign(), &object.context);
+    if is_scoped(callsign) {
+        let pki = ca_directory(callsign, pki);
+        let hint =
+            format!("{} && {}", issue(callsign, member, pki), put(&object.cluster, "apply", member, pki));
+        return Finding::fail(
+            Topic::Certificates,
+            format!("{context}: no certificate found for cluster {member}"),
+            hint,
+        );
+    }
     let message = format!("{context}: no certificate found for member {member} of fleet {callsign}");
     let is_here =
         |material: &&Material| material.secret.as_ref().is_some_and(|place| place.context == *context);
@@ -298,6 +351,7 @@ fn judge(material: &Material, pki: &Path) -> Vec<Finding> {
             .identity
             .as_ref()
             .map(|id| format!("member {} of fleet {}", id.member, id.callsign))
+            .or_else(|| Some(format!("cluster {}", leaf.cluster()?.name)))
             .unwrap_or_default();
         findings.push(Finding::ok(
             Topic::Certificates,
@@ -308,8 +362,11 @@ fn judge(material: &Material, pki: &Path) -> Vec<Finding> {
 }
 
 fn issue(callsign: &str, member: &str, pki: &Path) -> String {
-    let [callsign, member, pki] = [callsign, member, &pki.to_string_lossy()].map(quoted);
-    format!("flagship pki add-member --fleet {callsign} --member {member} --out {pki} --force")
+    let [fleet, member, pki] = [callsign, member, &pki.to_string_lossy()].map(quoted);
+    match is_scoped(callsign) {
+        true => format!("flagship pki add-cluster --cluster {member} --out {pki} --force"),
+        false => format!("flagship pki add-member --fleet {fleet} --member {member} --out {pki} --force"),
+    }
 }
 
 fn put(kubectl: &str, verb: &str, member: &str, pki: &Path) -> String {
@@ -321,14 +378,14 @@ fn renewal(material: &Material, pki: &Path) -> String {
     if let Some(advice) = &material.advice {
         return advice.clone();
     }
-    let Some(identity) = material.identity() else { return MAKE.into() };
-    let member = identity.member.as_str();
-    let issue = issue(identity.callsign.as_str(), member, pki);
+    let Some((fleet, _, member)) = material.holder() else { return MAKE.into() };
+    let (member, pki) = (member.as_str(), ca_directory(fleet, pki));
+    let issue = issue(fleet, member, pki);
     let Some(Place { kubectl, namespace, name, .. }) = &material.secret else {
         return format!("{issue}; then give its daemon the files of {}", pki.join(member).display());
     };
-    let is_usual =
-        SecretSettings::default() == SecretSettings { namespace: namespace.clone(), name: name.clone() };
+    let usual = if is_scoped(fleet) { SecretSettings::for_cluster() } else { SecretSettings::default() };
+    let is_usual = usual == SecretSettings { namespace: namespace.clone(), name: name.clone() };
     let place =
         if is_usual { String::new() } else { format!(" --namespace {namespace} --secret-name {name}") };
     format!("{issue}{place} && {}", put(kubectl, "apply", member, pki))
@@ -336,13 +393,12 @@ fn renewal(material: &Material, pki: &Path) -> String {
 
 /// A shared root does not help members of two trust domains: they refuse each other after the handshake.
 fn trust_domains(materials: &[Material]) -> impl Iterator<Item = Finding> {
-    let identities = || materials.iter().filter_map(Material::identity);
-    identities().filter_map(move |one| {
-        let first = identities().find(|first| first.callsign == one.callsign)?;
-        (first.trust_domain != one.trust_domain).then(|| {
+    let holders = || materials.iter().filter_map(Material::holder);
+    holders().filter_map(move |(fleet, domain, name)| {
+        let (_, first_domain, first) = holders().find(|(other, ..)| *other == fleet)?;
+        (first_domain != domain).then(|| {
             let message = format!(
-                "{} is of trust domain {}, {} of {}: they refuse each other",
-                first.member, first.trust_domain, one.member, one.trust_domain
+                "{first} is of trust domain {first_domain}, {name} of {domain}: they refuse each other"
             );
             Finding::fail(
                 Topic::Certificates,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{MemberStatus, MultiClusterStatus};
-use flagship_types::{MemberIdentity, PeerAddress, Role};
+use flagship_types::{PeerAddress, Role};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
@@ -19,7 +19,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::certificates::Material;
+use super::certificates::{Material, is_scoped, names_member};
 use super::objects::Located;
 use super::report::{Finding, Topic};
 use crate::bounded::bounded;
@@ -86,12 +86,11 @@ fn forgotten_and_alive(from: &Located, to: &Located) -> Finding {
         format!("{} was told to forget {}, whose daemon runs", from.name, to.name),
         format!(
             "{} is a member for it again as soon as one of the two reaches the other, which is tried every few seconds. If it \
-             does not come to that: {}. If {} is to be gone, delete its object: {} delete mc {}",
+             does not come to that: {}. If {} is to be gone, delete its object: {}",
             to.name,
             trace(from, to),
             to.name,
-            to.kubectl(),
-            to.name
+            to.command("delete")
         ),
     )
 }
@@ -109,10 +108,9 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     );
     let hint = || {
         format!(
-            "what the unlisted ones say of themselves: flagship status; what {} says: {} describe mc {}",
+            "what the unlisted ones say of themselves: flagship status; what {} says: {}",
             from.name,
-            from.kubectl(),
-            from.name
+            from.command("describe")
         )
     };
     let is_well = |member: &&MemberStatus| ["Alive", "Left"].contains(&member.state.as_str());
@@ -147,10 +145,9 @@ fn witnesses(from: &Located, objects: &[Located]) -> Vec<Finding> {
             format!("{} holds the witness {} {state}", from.name, row.name),
             format!(
                 "where flagship witness runs: its log (journalctl -u flagship-witness) says what it is linked with; what {} \
-                 says: {} describe mc {}",
+                 says: {}",
                 from.name,
-                from.kubectl(),
-                from.name
+                from.command("describe")
             ),
         ),
     };
@@ -163,19 +160,17 @@ fn trace(from: &Located, to: &Located) -> String {
     match address {
         Some(address) => format!(
             "on the machine (or a node of {}) where the daemon of {} runs: nc -vz -w 3 {} {}; what that daemon \
-             says: {} describe mc {}",
+             says: {}",
             from.context,
             from.name,
             address.host(),
             address.port(),
-            from.kubectl(),
-            from.name
+            from.command("describe")
         ),
         None => format!(
-            "{} has no serviceAddress, so only it can dial; what it says: {} describe mc {}",
+            "{} has no serviceAddress, so only it can dial; what it says: {}",
             to.name,
-            to.kubectl(),
-            to.name
+            to.command("describe")
         ),
     }
 }
@@ -199,6 +194,8 @@ pub(crate) async fn by_dialling(objects: &[Located], materials: &[Material]) -> 
     for material in materials {
         material.fleets().for_each(|fleet| by_fleet.entry(fleet.as_str().into()).or_default().push(material));
     }
+    let of_clusters: Vec<&Material> =
+        materials.iter().filter(|material| material.cluster().is_some()).collect();
     let (mut members, mut first_at) = (Vec::new(), BTreeMap::new());
     for object in objects {
         let Some(address) = object.object.located_settings().ok().and_then(|settings| settings.advertised)
@@ -206,7 +203,9 @@ pub(crate) async fn by_dialling(objects: &[Located], materials: &[Material]) -> 
             continue;
         };
         // Another member's certificate, so that the dialled one does not meet its own name.
-        let fleet = by_fleet.get(object.callsign()).into_iter().flatten().copied();
+        let fleet =
+            if is_scoped(object.callsign()) { Some(&of_clusters) } else { by_fleet.get(object.callsign()) };
+        let fleet = fleet.into_iter().flatten().copied();
         let material = fleet.min_by_key(|material| material.is_for(object.callsign(), &object.name));
         first_at.entry(address.to_string()).or_insert(members.len());
         members.push((object, address, material));
@@ -253,7 +252,7 @@ fn finding(object: &Located, address: &PeerAddress, dialled: Dialled) -> Finding
     let name = &object.name;
     let refused = |why: &str| {
         let message = format!("{name}: {address} answers from here, but TLS fails: {why}");
-        let hint = format!("the other side says why in: {} describe mc {name}", object.kubectl());
+        let hint = format!("the other side says why in: {}", object.command("describe"));
         Finding::fail(Topic::Links, message, hint)
     };
     match dialled {
@@ -299,7 +298,7 @@ async fn handshake(stream: TcpStream, object: &Located, material: &Material) -> 
 fn server_name(callsign: &str) -> String {
     let digest = Sha256::digest(callsign.as_bytes());
     let hash: String = digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    format!("f-{hash}.flagship")
+    format!("{}-{hash}.flagship", if is_scoped(callsign) { 'c' } else { 'f' })
 }
 
 /// Whether the private key belongs to the certificate.
@@ -368,15 +367,11 @@ impl ServerCertVerifier for MemberVerifier {
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&certificate, &self.roots, intermediates, now, algorithms)?;
-        let found = identities(end_entity);
-        match found
-            .iter()
-            .any(|id| id.callsign.as_str() == self.callsign && id.member.as_str() == self.member)
-        {
+        let found = uris(end_entity);
+        match names_member(&found, &self.callsign, &self.member) {
             true => Ok(ServerCertVerified::assertion()),
             false => {
-                let names: Vec<String> = found.iter().map(ToString::to_string).collect();
-                Err(rustls::Error::General(format!("it is not {} but [{}]", self.member, names.join(", "))))
+                Err(rustls::Error::General(format!("it is not {} but [{}]", self.member, found.join(", "))))
             }
         }
     }
@@ -414,13 +409,13 @@ impl ServerCertVerifier for MemberVerifier {
     }
 }
 
-fn identities(certificate: &[u8]) -> Vec<MemberIdentity> {
+fn uris(certificate: &[u8]) -> Vec<String> {
     use x509_parser::extensions::GeneralName;
     let Ok((_, certificate)) = x509_parser::parse_x509_certificate(certificate) else { return Vec::new() };
     let names = certificate.subject_alternative_name().ok().flatten();
     let names = names.map(|names| names.value.general_names.as_slice()).unwrap_or_default();
     let uris = names.iter().filter_map(|name| match name {
-        GeneralName::URI(uri) => uri.parse().ok(),
+        GeneralName::URI(uri) => Some((*uri).to_owned()),
         _ => None,
     });
     uris.collect()

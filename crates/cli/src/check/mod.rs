@@ -20,7 +20,7 @@ use futures::future::join_all;
 
 use crate::args::{CheckArgs, CheckOutput};
 use crate::bounded::{REQUESTS, bounded};
-use crate::cluster::{Cluster, ClusterError, Member, connect};
+use crate::cluster::{Cluster, ClusterError, Member, connect, member_name};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::manifests;
@@ -108,12 +108,13 @@ async fn read(live: &Cluster, cluster: &Cluster) -> Result<Vec<Located>, Cluster
     Ok(bounded(
         REQUESTS,
         members.into_iter().map(async |Member { object, lease }| {
-            let name = object.metadata.name.clone().unwrap_or_default();
+            let name = member_name(&object, &cluster.context).to_owned();
             let namespace = object.metadata.namespace.clone().unwrap_or_default();
             let payload = manifests::of(cluster, &namespace, &object.spec).await;
             Located {
                 context: cluster.context.clone(),
                 name,
+                fleet: object.fleet(),
                 namespace,
                 workloads: seen.get(&workloads::key(&object)).cloned().unwrap_or_default(),
                 object,
@@ -178,6 +179,11 @@ async fn secrets(
     let daemon = args.service_account.split(':').next().unwrap_or_default();
     let mut places = BTreeMap::from([(args.secret.clone(), BTreeSet::from([daemon]))]);
     for object in objects.iter().filter(|object| object.context == cluster.context) {
+        if object.object.uses_cluster_identity() {
+            // It is in the daemon's namespace, as is a Secret with both kinds of URI.
+            places.entry(flagship_types::ClusterIdentity::SECRET.into()).or_default().insert(daemon);
+            continue;
+        }
         // A member's name has the form of any object's, and not every callsign makes one.
         let own = Some(format!("{}-{}", args.secret, object.callsign()))
             .filter(|name| flagship_types::MemberName::new(name).is_ok());

@@ -17,7 +17,9 @@ use crate::workloads::Workloads;
 /// An object, where it was found, and its payload as far as it could be read.
 pub(crate) struct Located {
     pub(crate) context: String,
+    /// Its name in the fleet.
     pub(crate) name: String,
+    pub(crate) fleet: String,
     pub(crate) namespace: String,
     pub(crate) object: MultiCluster,
     pub(crate) payload: Result<Vec<Manifest>, String>,
@@ -36,7 +38,12 @@ impl Located {
     }
 
     pub(crate) fn callsign(&self) -> &str {
-        self.object.spec.callsign.as_deref().unwrap_or_default()
+        &self.fleet
+    }
+
+    /// A kubectl command for its MultiCluster.
+    pub(crate) fn command(&self, verb: &str) -> String {
+        format!("{} {verb} mc {}", self.kubectl(), self.object.metadata.name.as_deref().unwrap_or_default())
     }
 
     fn witness(&self) -> Witness<'_> {
@@ -110,12 +117,12 @@ pub(crate) fn check(objects: &[Located]) -> Vec<Finding> {
 }
 
 fn edit(object: &Located) -> String {
-    format!("{} edit mc {}", object.kubectl(), object.name)
+    object.command("edit")
 }
 
 fn patch(object: &Located, spec: &Value) -> String {
     let patch = quoted(&json!({ "spec": spec }).to_string());
-    format!("{} patch mc {} --type merge -p {patch}", object.kubectl(), object.name)
+    format!("{} --type merge -p {patch}", object.command("patch"))
 }
 
 fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> {
@@ -183,11 +190,13 @@ fn names(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
                     "{callsign}: two members are called {} ({} and {})",
                     one.name, other.context, one.context
                 );
-                let hint = format!(
-                    "make one of them anew under another name: {} delete mc {}",
-                    one.kubectl(),
-                    one.name
-                );
+                let hint = match one.object.uses_cluster_identity() {
+                    true if other.context == one.context => {
+                        format!("give one of them another callsign: {}", edit(one))
+                    }
+                    true => "give each cluster its own --cluster-name and certificate".into(),
+                    false => format!("make one of them anew under another name: {}", one.command("delete")),
+                };
                 findings.push(Finding::fail(Topic::Objects, message, hint));
             } else if others.rank == settings.rank {
                 let first = other.name.as_str().min(&one.name);
@@ -241,6 +250,10 @@ fn seeds(members: &Members<'_>) -> Vec<Finding> {
 /// Whether the members can find each other at all.
 fn meeting(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
+    // Their daemons supply the addresses, and report it if there are none.
+    if members.iter().any(|(_, settings)| settings.callsign.is_scoped()) {
+        return findings;
+    }
     if members.len() > 1 && members.iter().all(|(_, settings)| settings.seeds.is_empty()) {
         let message = format!("{callsign}: no member names another in spec.fleet: they never meet");
         let hint = members.iter().find_map(|(to, settings)| {

@@ -88,7 +88,10 @@ async fn obstacles(
     let Some(status) = one.object.status.as_ref().filter(|_| spec.apply.kube_config.is_none()) else {
         return Ok(found);
     };
-    let owner = Owner { namespace: one.namespace.clone(), name: one.name.clone() };
+    let owner = Owner {
+        namespace: one.namespace.clone(),
+        name: one.object.metadata.name.clone().unwrap_or_default(),
+    };
     if !status.inventory.is_empty() {
         let inventory = Inventory::from_status(&status.inventory);
         found.extend(cluster.stranded_pods(&owner, &inventory).await?);

@@ -37,6 +37,7 @@ fn member(name: &str, rank: i64) -> Located {
     let payload = parse(&[SourceText { origin: "spec.payload".into(), text: PAYLOAD.into() }])
         .map_err(|e| e.to_string());
     Located {
+        fleet: object.fleet(),
         context: name.into(),
         name: name.into(),
         namespace: "default".into(),
@@ -267,6 +268,7 @@ fn who_has_no_room_in_the_list_of_a_large_fleet_is_not_called_unheard() {
     for number in 0..39 {
         let (of, silent) = (&fleet[1], Renewal::Stopped(None));
         let edge = Located {
+            fleet: "federation".into(),
             workloads: crate::workloads::Workloads::default(),
             context: of.context.clone(),
             name: format!("edge-{number}"),

@@ -89,12 +89,10 @@ impl<'a> Voters<'a> {
 
     /// What to do about it, the worst first.
     fn hint(&self, object: &Located) -> String {
-        let (name, kubectl) = (&object.name, object.kubectl());
+        let (name, describe) = (&object.name, object.command("describe"));
         if !self.missing.is_empty() {
             let missing = names(&self.missing);
-            return format!(
-                "start {missing}, or mend its links; how {name} sees it: {kubectl} describe mc {name}"
-            );
+            return format!("start {missing}, or mend its links; how {name} sees it: {describe}");
         }
         if !self.suspect.is_empty() {
             return "who is Suspect is Alive or Down within seconds: run the check again".into();

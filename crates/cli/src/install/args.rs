@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use flagship_types::{MemberName, PeerAddress};
 
 use crate::args::{CheckOutput, ClusterArgs};
+use crate::witness::address;
 
 /// The image of `deploy/manager.yaml`: a local name.
 const IMAGE: &str = concat!("flagship:", env!("CARGO_PKG_VERSION"));
@@ -65,6 +67,15 @@ pub struct Installation {
     /// Annotation of the Service, for its load balancer; give it once per annotation
     #[arg(long = "service-annotation", value_name = "KEY=VALUE", value_parser = annotation)]
     pub service_annotations: Vec<(String, String)>,
+    /// The name in this cluster's certificate, for fleets whose callsign begins with ./
+    #[arg(long, value_name = "NAME")]
+    pub cluster_name: Option<MemberName>,
+    /// Where other clusters reach this one in those fleets, HOST[:PORT]
+    #[arg(long, value_name = "ADDRESS", value_parser = address, requires = "cluster_name")]
+    pub cluster_address: Option<PeerAddress>,
+    /// Another cluster or the witness of those fleets, HOST[:PORT]; give it once for each
+    #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',', value_parser = address, requires = "cluster_name")]
+    pub peers: Vec<PeerAddress>,
 }
 
 impl Installation {
@@ -80,6 +91,9 @@ impl Installation {
             service_type: ServiceType::LoadBalancer,
             load_balancer_ip: None,
             service_annotations: Vec::new(),
+            cluster_name: None,
+            cluster_address: None,
+            peers: Vec::new(),
         }
     }
 }

@@ -51,10 +51,13 @@ fn deployment(mut deployment: Value, chosen: &Installation) -> Value {
     }
     let container = &mut pod["containers"][0];
     container["image"] = json!(chosen.image);
-    if chosen.allow_cross_namespace
-        && let Some(args) = container["args"].as_array_mut()
-    {
-        args.push(json!("--allow-cross-namespace"));
+    if let Some(args) = container["args"].as_array_mut() {
+        args.extend(chosen.allow_cross_namespace.then(|| json!("--allow-cross-namespace")));
+        args.extend(chosen.cluster_name.iter().map(|name| json!(format!("--cluster-name={name}"))));
+        args.extend(
+            chosen.cluster_address.iter().map(|address| json!(format!("--cluster-address={address}"))),
+        );
+        args.extend(chosen.peers.iter().map(|peer| json!(format!("--peer={peer}"))));
     }
     deployment
 }

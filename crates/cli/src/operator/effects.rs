@@ -19,7 +19,7 @@ pub(super) async fn effects(member: &Found) -> Result<MoveEffects, ApiError> {
         return Ok(MoveEffects::default());
     }
     let cluster = Cluster::new(member.cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
-    let owner = Owner { namespace: member.namespace.clone(), name: member.name.clone() };
+    let owner = Owner { namespace: member.namespace.clone(), name: member.object.clone() };
     Box::pin(cluster.move_effects(&owner, &Inventory::from_status(&member.status.inventory))).await
 }
 

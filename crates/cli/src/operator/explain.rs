@@ -125,6 +125,7 @@ mod tests {
     fn leader() -> Found {
         Found {
             name: "a".into(),
+            object: "a".into(),
             namespace: "default".into(),
             cluster: cluster_at("http://127.0.0.1:1"),
             status: MultiClusterStatus { leading: true, ..MultiClusterStatus::default() },

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::survey::Survey;
 use crate::args::ClusterArgs;
-use crate::cluster::{Cluster, ClusterError};
+use crate::cluster::{Cluster, ClusterError, member_name};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
@@ -28,6 +28,8 @@ pub(super) const POLL: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub(super) struct Found {
     pub(super) name: String,
+    /// The name of its MultiCluster.
+    pub(super) object: String,
     pub(super) namespace: String,
     pub(super) cluster: Cluster,
     pub(super) status: MultiClusterStatus,
@@ -61,7 +63,8 @@ impl Scene {
 
     /// The member of that name, if its cluster can be asked.
     pub(super) fn find(&self, name: &str) -> Option<&Found> {
-        self.found.iter().find(|one| one.name == name)
+        // A second object that was refused the callsign has no record.
+        self.found.iter().filter(|one| one.name == name).min_by_key(|one| one.status.callsign.is_none())
     }
 
     /// Who leads, to be told something.
@@ -132,10 +135,11 @@ pub(super) fn not_found(wanted: Option<&Callsign>, unreachable: &[(String, Strin
 
 impl Found {
     pub(super) fn new(object: &MultiCluster, cluster: &Cluster, view: &FleetView) -> Self {
-        let name = object.metadata.name.clone().unwrap_or_default();
+        let name = member_name(object, &cluster.context).to_owned();
         let is_it = |context: &Option<String>| context.as_deref() == Some(cluster.context.as_str());
         let row = view.members.iter().find(|row| row.member == name && is_it(&row.context));
         Self {
+            object: object.metadata.name.clone().unwrap_or_default(),
             namespace: object.metadata.namespace.clone().unwrap_or_default(),
             cluster: cluster.clone(),
             alive: object.status.is_some() && row.is_some_and(|row| !row.daemon_down),
@@ -152,13 +156,13 @@ impl Found {
 
     /// Its status now.
     pub(super) async fn read(&self) -> Result<MultiClusterStatus, ClusterError> {
-        let object = self.cluster.call(self.api().get(&self.name)).await?;
+        let object = self.cluster.call(self.api().get(&self.object)).await?;
         Ok(object.status.unwrap_or_default())
     }
 
     /// One of its annotations now.
     pub(super) async fn annotation(&self, key: &str) -> Option<String> {
-        self.cluster.call(self.api().get(&self.name)).await.ok()?.metadata.annotations?.remove(key)
+        self.cluster.call(self.api().get(&self.object)).await.ok()?.metadata.annotations?.remove(key)
     }
 
     pub(super) async fn annotate(&self, annotations: serde_json::Value) -> Result<(), Stop> {
@@ -166,7 +170,7 @@ impl Found {
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
         let send = self.api();
         let written =
-            self.cluster.call(send.patch_metadata(&self.name, &params, &Patch::Merge(&patch))).await;
+            self.cluster.call(send.patch_metadata(&self.object, &params, &Patch::Merge(&patch))).await;
         written
             .map(drop)
             .map_err(|error| Stop::new(Exit::Unreachable, format!("{}: {error}", self.cluster.context)))
@@ -227,7 +231,7 @@ impl Found {
                     timeout.as_secs(),
                     self.cluster.kubectl,
                     self.namespace,
-                    self.name
+                    self.object
                 )));
             }
             tokio::time::sleep(POLL).await;

@@ -38,7 +38,7 @@ impl Survey {
         for (answer, (_, cluster)) in answers.iter().zip(&connections) {
             let Ok(cluster) = cluster else { continue };
             for (object, _) in answer.objects.iter().flatten() {
-                if let Some(scene) = scenes.get_mut(object.spec.callsign.as_deref().unwrap_or_default()) {
+                if let Some(scene) = scenes.get_mut(&object.fleet()) {
                     scene.found.push(Found::new(object, cluster, &scene.view));
                 }
             }

@@ -40,6 +40,30 @@ async fn certificates_from_nothing_to_shown() {
 }
 
 #[tokio::test]
+async fn cluster_certificates_are_issued_renewed_and_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let (out, of_fleet) = (dir.path().join("clusters"), dir.path().join("fleet"));
+    let pki = async |verb: &str, dir: &std::path::Path, more: &[&str]| {
+        flagship(&[&["pki", verb, "--cluster", "east", "--out", text(dir)], more].concat()).await
+    };
+    let read = |file: &str| std::fs::read_to_string(out.join(file)).unwrap();
+    assert_eq!(pki("add-cluster", &out, &[]).await.unwrap_err().exit, Exit::NotFound);
+    pki("init-clusters", &out, &["--trust-domain", "example.com"]).await.unwrap();
+    let (ca, secret) = (read("ca.crt"), read("east/secret.yaml"));
+    assert!(secret.contains("name: flagship-cluster-tls"));
+    for verb in ["init-clusters", "add-cluster"] {
+        assert!(pki(verb, &out, &[]).await.unwrap_err().message.contains("exists already"));
+    }
+    pki("add-cluster", &out, &["--force"]).await.unwrap();
+    assert!(read("east/ca.crt") == ca && read("east/secret.yaml") != secret);
+    let (exit, shown) = said(&["pki", "show", text(&out)]).await;
+    assert!(exit == Exit::Success && shown.contains("spiffe://example.com/cluster/east"), "{shown}");
+
+    flagship(&make_certificates(text(&of_fleet))).await.unwrap();
+    assert!(pki("add-cluster", &of_fleet, &[]).await.unwrap_err().message.contains("no CA for clusters"));
+}
+
+#[tokio::test]
 async fn certificate_commands_that_cannot_work_say_what_to_do() {
     let dir = tempfile::tempdir().unwrap();
     let nothing = dir.path().join("nothing");

@@ -37,6 +37,14 @@ async fn without_flags_it_is_install_yaml_and_the_service() {
 }
 
 #[tokio::test]
+async fn the_daemon_is_given_its_clusters_identity() {
+    let flags = ["--cluster-name=east", "--cluster-address=e:9990", "--peer=w:1", "--peer=[fd00::1]:9990"];
+    let all = printed(&flags).await;
+    let args = &of_kind(&all, "Deployment")["spec"]["template"]["spec"]["containers"][0]["args"];
+    assert!(args.as_array().unwrap().ends_with(&flags.map(Value::from)), "{args}");
+}
+
+#[tokio::test]
 async fn flags_reach_their_fields() {
     let flags = "--image=example.com/f:1 --image-pull-secret=pull --replicas=3 --load-balancer-ip=fd00::1 --fencing \
                  --allow-cross-namespace";

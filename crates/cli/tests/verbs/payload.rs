@@ -232,6 +232,18 @@ async fn a_multiclusters_payload_is_read_with_what_lies_beside_it() {
 }
 
 #[tokio::test]
+async fn a_callsign_may_be_relative_and_names_no_namespace() {
+    let object = multicluster("web", &format!("  payload: |\n{}", indented(PAGES)));
+    for (callsign, expected) in
+        [("./web", Exit::Success), ("./Web", Exit::Failure), ("blog/web", Exit::Failure)]
+    {
+        let (exit, text) =
+            of_file("lint", &object.replace("callsign: f", &format!("callsign: {callsign}")), &[]).await;
+        assert_eq!((exit, text.contains("spec.callsign")), (expected, expected == Exit::Failure), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn one_of_several_multiclusters_can_be_chosen() {
     let payload = "  payload: '{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}'\n";
     let both = multicluster("newyork", payload) + &multicluster("sheffield", "  payload: 'a: ['\n");

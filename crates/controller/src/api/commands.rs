@@ -10,6 +10,8 @@ const USUAL_NAMESPACE: &str = "kube-vip-multi-cluster-system";
 /// Commands about one member.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Commands<'a> {
+    /// The name of its MultiCluster.
+    pub object: &'a str,
     pub member: &'a MemberName,
     pub namespace: &'a str,
     /// Where the daemon and its Secret are, if that is known.
@@ -22,14 +24,14 @@ impl Commands<'_> {
     }
 
     pub(crate) fn delete(&self) -> String {
-        format!("kubectl delete multicluster {} --namespace {}", self.member, self.namespace)
+        format!("kubectl delete multicluster {} --namespace {}", self.object, self.namespace)
     }
 
     /// Sets these fields of the spec.
     pub(crate) fn patch(&self, spec: &Value) -> String {
-        let Self { member, namespace, .. } = self;
+        let Self { object, namespace, .. } = self;
         let patch = word(&json!({"spec": spec}).to_string());
-        format!("kubectl patch multicluster {member} --namespace {namespace} --type=merge --patch {patch}")
+        format!("kubectl patch multicluster {object} --namespace {namespace} --type=merge --patch {patch}")
     }
 
     /// A sentence that gets the member its first certificate. A Secret that is there is another fleet's, and stays.
@@ -47,6 +49,13 @@ impl Commands<'_> {
         let (member, fleet) = (self.member, word(callsign.as_str()));
         let namespace = self.daemon_namespace.filter(|namespace| *namespace != USUAL_NAMESPACE);
         let namespace = namespace.map(|name| format!(" --namespace {}", word(name))).unwrap_or_default();
+        if callsign.is_scoped() {
+            return format!(
+                "If cert-manager or SPIRE issues the certificates, look there. Otherwise, with pki-clusters being the \
+                 directory that the other clusters' certificates came from: flagship pki add-cluster --cluster {member} \
+                 --out pki-clusters --force{namespace} && kubectl apply -f pki-clusters/{member}/secret.yaml"
+            );
+        }
         format!(
             "If cert-manager or SPIRE issues the certificates, look there. Otherwise, \
              with pki being the directory that the other members' certificates came from (outside a pod, copy \

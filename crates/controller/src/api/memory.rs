@@ -237,6 +237,7 @@ pub(crate) fn with_trifles_of(memory: MultiClusterStatus, has: &MultiClusterStat
         object_uid: has.object_uid.clone(),
         unfenced: has.unfenced.clone(),
         unpromoted: has.unpromoted,
+        member: has.member.clone(),
         ..memory
     }
 }
@@ -246,6 +247,7 @@ pub(crate) fn copy(from: &MultiClusterStatus, to: &mut MultiClusterStatus) {
     to.epoch = from.epoch;
     to.object_uid.clone_from(&from.object_uid);
     to.callsign.clone_from(&from.callsign);
+    to.member.clone_from(&from.member);
     to.vote.clone_from(&from.vote);
     to.promise.clone_from(&from.promise);
     to.held_term = from.held_term;

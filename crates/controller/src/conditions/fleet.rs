@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::api::lists::names;
 use crate::api::status_writer::Condition;
-use crate::conditions::obstacle::{failed_dial, obstacle};
+use crate::conditions::obstacle::{failed_dial, lacks_fleet, obstacle, refused_by_witness, seeds_origin};
 use crate::conditions::view::{View, clock};
 
 pub(crate) fn joined(view: &View<'_>) -> Condition {
@@ -35,8 +35,13 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
         false => format!(" (at {}: {})", dial.address, dial.sentence),
     });
     let (met, check) = (met.unwrap_or_default(), view.commands.check());
+    let answers_without_fleet =
+        |seed| view.link_failures.dial_to(seed).is_some_and(|dial| lacks_fleet(settings, dial));
     match (linked.is_empty(), apart.is_empty()) {
-        (false, true) => Condition::new(which, true, "Linked", format!("linked to {}", names(&linked))),
+        (false, true) => {
+            let refused = refused_by_witness(view, settings).unwrap_or_default();
+            Condition::new(which, true, "Linked", format!("linked to {}{refused}", names(&linked)))
+        }
         (false, false) => {
             let message = format!("linked to {}, not to {}{met}", names(&linked), names(&apart));
             Condition::new(which, true, "PartlyLinked", message)
@@ -53,10 +58,15 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
             let message = format!("no other member is known; listening on {}", listening(settings));
             Condition::new(which, true, "Alone", message)
         }
+        (true, true) if settings.seeds.iter().all(answers_without_fleet) => {
+            let message = format!("no peer has fleet {} yet: {}", settings.callsign, names(&settings.seeds));
+            Condition::new(which, true, "Alone", message)
+        }
         (true, true) => {
             let message = format!(
-                "nobody answers at {} (spec.fleet); it is dialled for ever{met}. Look at address, port and firewall: {check}",
-                names(&settings.seeds)
+                "nobody answers at {} ({}); it is dialled for ever{met}. Look at address, port and firewall: {check}",
+                names(&settings.seeds),
+                seeds_origin(settings)
             );
             Condition::new(which, false, "NoSeedAnswers", message)
         }

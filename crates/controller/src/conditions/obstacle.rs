@@ -51,8 +51,20 @@ pub(crate) fn failed_dial<'a>(view: &View<'a>) -> Option<&'a FailedDial> {
         |address| members.clone().any(|member| member.linked && member.address.as_ref() == Some(address));
     let dials = addresses.filter_map(|address| view.link_failures.dial_to(address));
     dials
-        .filter(|dial| !is_reached(&dial.address))
+        .filter(|dial| !is_reached(&dial.address) && !lacks_fleet(settings, dial))
         .max_by_key(|dial| (dial.refusal.map(names_a_cause), dial.failure == ConnectFailure::Refused))
+}
+
+/// A peer of the cluster answered, and has no member of this scoped fleet. That is no mistake.
+pub(crate) fn lacks_fleet(settings: &Settings, dial: &FailedDial) -> bool {
+    settings.callsign.is_scoped() && dial.refusal == Some(RefusalReason::Code(CloseCode::WrongCallsign))
+}
+
+/// A witness that turned this fleet away, with its reason.
+pub(crate) fn refused_by_witness(view: &View<'_>, settings: &Settings) -> Option<String> {
+    let mut dials = settings.seeds.iter().filter_map(|seed| view.link_failures.dial_to(seed));
+    let full = dials.find(|dial| dial.refusal == Some(RefusalReason::Code(CloseCode::Full)))?;
+    settings.callsign.is_scoped().then(|| format!("; no link to {}: {}", full.address, full.sentence))
 }
 
 fn reason(refusal: RefusalReason) -> &'static str {
@@ -130,6 +142,11 @@ fn never_met(
     if snapshot.members.iter().any(|other| other.name != snapshot.member) {
         return None;
     }
+    if settings.seeds.is_empty() && waits_to_join(snapshot) && settings.callsign.is_scoped() {
+        let message = "the daemon has no --peer and spec.fleet is empty, so this member dials nobody, and nobody has \
+                       dialled it. Give the daemon the addresses of the other clusters";
+        return Some(Obstacle { reason: "NoFleet", message: message.into(), lasts: false });
+    }
     if settings.seeds.is_empty() && waits_to_join(snapshot) {
         let message = format!(
             "spec.fleet is empty, so this member dials nobody, and nobody has dialled it. Put the address of another \
@@ -140,10 +157,16 @@ fn never_met(
     }
     let address = &dial.filter(|dial| dial.failure == ConnectFailure::Refused)?.address;
     let message = format!(
-        "nothing listens at {address} (spec.fleet): the port is wrong, or the member there has not started. {}",
+        "nothing listens at {address} ({}): the port is wrong, or the member there has not started. {}",
+        seeds_origin(settings),
         right_port(view, settings, address)
     );
     Some(Obstacle { reason: "PortClosed", message, lasts: false })
+}
+
+/// Where the addresses to dial are configured.
+pub(crate) fn seeds_origin(settings: &Settings) -> &'static str {
+    if settings.callsign.is_scoped() { "spec.fleet, or the daemon's --peer" } else { "spec.fleet" }
 }
 
 /// Most fleets have one port for all members.
@@ -153,10 +176,11 @@ fn right_port(view: &View<'_>, settings: &Settings, wrong: &PeerAddress) -> Stri
     // Behind node ports or a gateway, the port that is dialled is not the one that is listened on.
     let is_direct = settings.advertised.as_ref().is_none_or(|own| own.port() == port);
     let right = PeerAddress::parse(wrong.host(), port).ok().filter(|right| is_direct && is_other(right));
-    let patch = right.filter(|_| settings.seeds.contains(wrong)).map(|right| {
-        let seeds = settings.seeds.iter().map(|seed| if seed == wrong { &right } else { seed });
-        view.commands.patch(&json!({"fleet": seeds.map(ToString::to_string).collect::<Vec<_>>()}))
-    });
+    let patch =
+        right.filter(|_| settings.seeds.contains(wrong) && !settings.callsign.is_scoped()).map(|right| {
+            let seeds = settings.seeds.iter().map(|seed| if seed == wrong { &right } else { seed });
+            view.commands.patch(&json!({"fleet": seeds.map(ToString::to_string).collect::<Vec<_>>()}))
+        });
     match patch.filter(|patch| patch.len() <= MAX_COMMAND_BYTES) {
         Some(patch) => format!("If its spec.port is {port}, as here: {patch}"),
         None => format!("Compare it with that member's address and spec.port: {}", view.commands.check()),

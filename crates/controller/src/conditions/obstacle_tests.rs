@@ -127,3 +127,14 @@ async fn a_refusal_is_said_from_one_report_to_the_next_and_in_the_same_words() {
     scene.link_failures.forget_old(&snapshot());
     assert_eq!(scene.says(Joined).1, "NoSeedAnswers");
 }
+
+#[test]
+fn a_peer_without_a_scoped_fleet_is_no_fault_and_a_full_witness_is_shown() {
+    let mut scene = Scene::new(snapshot(), running());
+    (scene.settings.callsign, scene.settings.seeds) = ("shop/web".parse().unwrap(), vec![address("york:1")]);
+    dials(&mut scene, ConnectFailure::Unanswered, Some(RefusalReason::Code(CloseCode::WrongCallsign)));
+    assert_eq!([Joined, Ready].map(|which| scene.says(which).1), ["Alone", "Leading"]);
+    scene.snapshot.as_mut().unwrap().members.push(peer("sheffield", State::Alive));
+    dials(&mut scene, ConnectFailure::Rejected(CloseCode::Full), Some(RefusalReason::Code(CloseCode::Full)));
+    assert_eq!(scene.says(Joined).2, "linked to sheffield; no link to york:1: so it went");
+}

@@ -24,6 +24,14 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
     if let Some(stall) = view.stall {
         return Some(stalled(&stall.reason, stall.message.clone()));
     }
+    if view.snapshot.is_some_and(|snapshot| snapshot.name_in_use && snapshot.callsign.is_scoped()) {
+        let message = format!(
+            "another daemon with the cluster name {} is alive in this fleet, so this one writes nothing and retries every \
+             minute: give each cluster its own --cluster-name and certificate",
+            view.member
+        );
+        return Some(stalled("NameInUse", message));
+    }
     if view.snapshot.is_some_and(|snapshot| snapshot.name_in_use) {
         let message = format!(
             "another process that calls itself {} is alive in this fleet, so this one writes nothing and asks \

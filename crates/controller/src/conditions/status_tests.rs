@@ -82,7 +82,7 @@ impl Scene {
         picture(&View {
             promised_grace: None,
             other_fleets: (0, 0),
-            commands: Commands { member, namespace: "shop", daemon_namespace: None },
+            commands: Commands { object: "newyork", member, namespace: "shop", daemon_namespace: None },
             member,
             generation: Some(3),
             settings: Some(&self.settings),

@@ -1,5 +1,6 @@
 //! Which namespace has a callsign. Certificates belong to the daemon, so without this a manifest copied into another
-//! namespace would be as good a member as its original.
+//! namespace would be as good a member as its original. A scoped fleet has its namespace in its name, so there the question is
+//! which object of that namespace has it.
 //!
 //! The answer depends only on what the MultiClusters of the cluster say, so every replica and every restart finds the same.
 
@@ -17,7 +18,7 @@ use crate::daemon::tasks::until;
 /// Why an object may not use a callsign.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// An object of another namespace has it.
+    /// An object of another namespace has it; of a scoped fleet, another object of the same one.
     Taken {
         namespace: String,
         name: String,
@@ -68,8 +69,13 @@ impl Claim {
         };
         // A manifest that went to the wrong namespace first must not block the right one.
         let is_hopeless = !has_node && matches!(stalled, Some("Forbidden" | "InvalidSpec"));
-        let wanted = object.spec.callsign.clone().filter(|_| !is_hopeless);
-        let stored = status.and_then(|status| status.callsign.clone());
+        let wanted = object.spec.callsign.as_ref().filter(|_| !is_hopeless).map(|_| object.fleet());
+        let is_own = |stored: &String| {
+            stored
+                .split_once('/')
+                .is_none_or(|(scope, _)| Some(scope) == object.metadata.namespace.as_deref())
+        };
+        let stored = status.and_then(|status| status.callsign.clone()).filter(is_own);
         let allowed = |callsign: &String| !is_annotated(object, callsign);
         Self {
             namespace: object.namespace().unwrap_or_default(),
@@ -89,9 +95,10 @@ impl Claim {
     }
 
     /// Whether it competes with the member of this name. Between objects that never joined only namesakes do: with
-    /// different names the certificate decides.
+    /// different names the certificate decides. In a scoped fleet all have the cluster's name.
     fn competes(&self, callsign: &str, member: &str) -> bool {
-        self.has_joined(callsign) || (self.wanted.as_deref() == Some(callsign) && self.name == member)
+        let is_namesake = self.name == member || is_scoped(callsign);
+        self.has_joined(callsign) || (self.wanted.as_deref() == Some(callsign) && is_namesake)
     }
 
     /// The highest wins. Under earlier releases several objects may have joined in turn; the one that serves stays.
@@ -100,6 +107,10 @@ impl Claim {
         let record = has_joined.then_some((self.is_proven, self.leads));
         (has_joined, self.standing, record, Reverse((self.created, &self.namespace, &self.name)))
     }
+}
+
+fn is_scoped(callsign: &str) -> bool {
+    callsign.contains('/')
 }
 
 /// Whether the status was written for another object: it came with a copy or a backup.
@@ -165,7 +176,9 @@ impl Callsigns {
         let others = known.claims.iter().filter(|(key, _)| **key != own_key).map(|(_, claim)| claim);
         let rivals = others.filter(|claim| claim.competes(callsign, &own.name));
         let best = rivals.chain((!is_annotated).then_some(&own)).max_by_key(|claim| claim.rank(callsign));
-        match best.filter(|best| best.namespace != own.namespace) {
+        match best
+            .filter(|best| best.namespace != own.namespace || (is_scoped(callsign) && best.name != own.name))
+        {
             Some(holder) => Some(Refusal::Taken {
                 namespace: holder.namespace.clone(),
                 name: holder.name.clone(),

@@ -124,3 +124,22 @@ fn an_annotated_copy_neither_inherits_the_callsign_nor_blocks_it() {
     assert_eq!(refusal(&callsigns, &blog), Some(Refusal::Annotated));
     assert_eq!(callsigns.refusal(&blog, "blog").now_or_never(), Some(None));
 }
+
+#[test]
+fn a_scoped_fleet_belongs_to_one_object_of_its_namespace() {
+    let scoped = |namespace: &str, name: &str, minute, status: &Value| {
+        let mut object = member(namespace, minute, status);
+        (object.metadata.name, object.spec.callsign) = (Some(name.into()), Some("./web".into()));
+        object
+    };
+    let joined = |uid: &str| json!({"objectUid": uid, "callsign": "shop/web", "conditions": [condition("Joined", "Linked")]});
+    let (web, twin) = (scoped("shop", "web", 2, &joined("shop")), scoped("shop", "twin", 1, &json!({})));
+    let (new, blog) = (scoped("shop", "new", 3, &json!({})), scoped("blog", "web", 0, &joined("blog")));
+    let allowed = |objects: [&MultiCluster; 3]| {
+        let callsigns = Callsigns::default();
+        list(&callsigns, objects);
+        objects.map(|object| callsigns.refusal(object, &object.fleet()).now_or_never().unwrap().is_none())
+    };
+    assert_eq!(allowed([&web, &twin, &blog]), [true, false, true]);
+    assert_eq!(allowed([&new, &twin, &blog]), [false, true, true]);
+}

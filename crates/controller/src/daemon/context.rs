@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{Lockdown, MultiCluster};
+use flagship_k8s_api::{ClusterSettings, Lockdown, MultiCluster};
 use flagship_payload::{Capacity, Owner, SharedApi};
 use flagship_types::{MemberName, OnShutdown};
 use kube::runtime::events::Recorder;
@@ -45,6 +45,7 @@ pub(crate) struct Context {
     pub client: Client,
     pub options: Options,
     pub lockdown: Lockdown,
+    pub cluster: Option<ClusterSettings>,
     pub callsigns: Callsigns,
     pub joiner: Arc<dyn Joiner>,
     pub observer: Arc<dyn Observer>,
@@ -67,6 +68,7 @@ pub(crate) struct Identity {
     pub namespace: String,
     pub name: String,
     pub uid: String,
+    /// The object's name, until a session finds that the member is named after its cluster.
     pub member: MemberName,
 }
 

@@ -3,7 +3,7 @@
 use flagship_types::Callsign;
 use serde_json::json;
 
-use crate::api::commands::Commands;
+use crate::api::commands::{Commands, add_remark};
 use crate::conditions::view::Stall;
 use crate::daemon::ports::JoinError;
 
@@ -12,6 +12,12 @@ pub(crate) fn stall(error: &JoinError, callsign: &Callsign, commands: Commands<'
     let message = match error {
         JoinError::NoCertificate(_) => {
             format!("{error}. All members need one of the same authority. {}", commands.certify(callsign))
+        }
+        JoinError::WrongCluster(_) if callsign.is_scoped() => format!(
+            "{error}. Either another cluster's Secret was applied here, or the daemon's --cluster-name is wrong"
+        ),
+        JoinError::CallsignTaken(_) if callsign.is_scoped() => {
+            format!("{error}. Another application needs its own spec.callsign")
         }
         // To replace the certificate would cut off the member that belongs here.
         JoinError::WrongCluster(_) | JoinError::CallsignTaken(_) if is_new => format!(
@@ -47,13 +53,24 @@ pub(crate) fn stall(error: &JoinError, callsign: &Callsign, commands: Commands<'
     Stall { reason: error.reason().into(), message }
 }
 
+/// In a daemon with a cluster identity, a plain callsign without a certificate most likely lacks its `./`.
+pub(crate) fn suggest_cluster_identity(stall: &mut Stall, error: &JoinError, callsign: &Callsign) {
+    let relative = Callsign::in_spec(&format!("{}{callsign}", Callsign::RELATIVE));
+    if let Some(relative) = relative.ok().filter(|_| error.is_about_certificates()) {
+        add_remark(
+            &mut stall.message,
+            &format!(". To use the cluster's identity instead, set spec.callsign to {relative}"),
+        );
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn said(error: &JoinError, is_new: bool) -> String {
         let member = &"leeds".parse().unwrap();
-        let commands = Commands { member, namespace: "shop", daemon_namespace: Some("ops") };
+        let commands = Commands { object: "leeds", member, namespace: "shop", daemon_namespace: Some("ops") };
         stall(error, &"a&b".parse().unwrap(), commands, is_new).message
     }
 

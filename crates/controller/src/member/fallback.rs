@@ -7,11 +7,11 @@ use flagship_k8s_api::{
     ElectionSpec, FailurePolicy, FieldError, Hook, HookSpec, MultiCluster, MultiClusterSpec,
     MultiClusterStatus, Settings,
 };
-use flagship_types::{ConfigVersion, FleetConfig, Mode};
+use flagship_types::{Callsign, ConfigVersion, FleetConfig, Mode};
 
 /// The settings that a new process would join with.
 pub(crate) fn effective(object: &MultiCluster) -> Option<Settings> {
-    object.spec.settings().ok().or_else(|| settings(object, object.status.as_ref()?))
+    object.settings().ok().or_else(|| settings(object, object.status.as_ref()?))
 }
 
 /// The valid fields plus the stored record. The member is suspended and proposes the stored configuration, so no default
@@ -27,10 +27,13 @@ pub(crate) fn settings(object: &MultiCluster, stored: &MultiClusterStatus) -> Op
         return None;
     }
     let mut spec = object.spec.clone();
-    spec.callsign = stored.callsign.clone().or(spec.callsign);
+    let joined = stored.callsign.as_ref().and_then(|stored| stored.parse::<Callsign>().ok());
+    let relative =
+        joined.as_ref().and_then(Callsign::scope).map(|(_, name)| format!("{}{name}", Callsign::RELATIVE));
+    spec.callsign = relative.or(stored.callsign.clone()).or(spec.callsign);
     spec.election = ElectionSpec { fencing: spec.election.fencing, ..ElectionSpec::default() };
     if is_invalid(&errors, "serviceAddress") || is_invalid(&errors, "serviceRef") {
-        let own = stored.members.iter().find(|member| Some(&member.name) == object.metadata.name.as_ref());
+        let own = stored.members.iter().find(|member| Some(&*member.name) == object.member_name());
         spec.service_address = own.and_then(|own| own.address.clone());
         spec.service_ref = None;
     }
@@ -43,6 +46,9 @@ pub(crate) fn settings(object: &MultiCluster, stored: &MultiClusterStatus) -> Op
     let after_demote = replace(&mut spec.hooks.after_demote, "hooks.afterDemote");
 
     let mut settings = spec.settings().ok()?;
+    // Not the stored namespace: whoever can write a status must not reach another tenant's fleet.
+    settings.callsign =
+        settings.callsign.within(object.metadata.namespace.as_deref().unwrap_or_default()).ok()?;
     settings.hooks.before_promote = settings.hooks.before_promote.or(before_promote);
     settings.hooks.after_promote = settings.hooks.after_promote.or(after_promote);
     settings.hooks.before_demote = settings.hooks.before_demote.or(before_demote);

@@ -36,7 +36,7 @@ struct Beginning {
 
 /// History and Events of one member.
 pub(crate) struct History {
-    member: MemberName,
+    pub member: MemberName,
     events: Publisher,
     throttle: Throttle,
     /// While no node runs, the status goes on showing this history, inventory and last order. The other fields are not

@@ -40,7 +40,10 @@ impl Session {
         let Joined { node, events, ended } = match joined {
             Ok(joined) => joined,
             Err(error) => {
-                let stall = cannot_join::stall(&error, &settings.callsign, self.commands(), is_new);
+                let mut stall = cannot_join::stall(&error, &settings.callsign, self.commands(), is_new);
+                if is_new && self.context.cluster.is_some() {
+                    cannot_join::suggest_cluster_identity(&mut stall, &error, &settings.callsign);
+                }
                 self.stalled(&object, stall);
                 self.unused = Some(start);
                 return Err(MAX_RETRY);

@@ -14,10 +14,10 @@ pub(crate) struct Observed {
 
 impl Observed {
     pub(crate) fn show(&self, callsign: &str, conditions: &[Condition]) {
-        let Identity { namespace, name: member, uid, .. } = &self.identity;
+        let Identity { namespace, member, uid, .. } = &self.identity;
         let observed = conditions.iter().map(|Condition { which, status, reason, .. }| ObservedCondition {
             callsign,
-            member,
+            member: member.as_str(),
             namespace,
             name: which.as_str(),
             status: *status,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{FieldError, MultiCluster, Settings};
+use flagship_k8s_api::{FieldError, MultiCluster, MultiClusterStatus, Settings};
 use flagship_node::ElectionRecord;
 use flagship_payload::{ApiError, Inventory};
 use flagship_types::Term;
@@ -182,7 +182,7 @@ impl Session {
             // A new node would contest the name with the copy.
             return Ok(Prepared::Leftovers);
         }
-        let settings = match object.spec.settings() {
+        let settings = match self.context.settings(&object) {
             Ok(settings) => pivot::inherit(&object, settings),
             Err(wrong) => {
                 let leaving = finalizer::is_deleting(&object);
@@ -191,15 +191,26 @@ impl Session {
                     self.stalled(&object, Stall::invalid_spec(&wrong));
                     return Ok(if leaving { Prepared::Leftovers } else { Prepared::Wait(Duration::MAX) });
                 };
-                pivot::inherit(&object, settings)
+                pivot::inherit(&object, self.context.complete(settings))
             }
         };
+        // The watch may be behind, and only a scoped fleet needs the stored name.
+        let stored = if settings.callsign.is_scoped() { Some(status.read().await?) } else { None };
+        let cluster = match self.context.cluster_name(&object, &settings.callsign, stored.as_ref()) {
+            Ok(cluster) => cluster,
+            Err(error) => {
+                self.stalled(&object, Stall { reason: error.reason().into(), message: error.to_string() });
+                let leaving = finalizer::is_deleting(&object);
+                return Ok(if leaving { Prepared::Leftovers } else { Prepared::Wait(Duration::MAX) });
+            }
+        };
+        self.go_by(cluster.as_ref());
         if Box::pin(self.is_refused(&object, &settings.callsign)).await? {
             let leaving = finalizer::is_deleting(&object);
             return Ok(if leaving { Prepared::Leftovers } else { Prepared::Wait(MAX_RETRY) });
         }
         finalizer::add(&self.api, &self.caller, &object).await.map_err(PrepareError::Finalizer)?;
-        let start = match self.unused.take() {
+        let mut start = match self.unused.take() {
             Some(start) => start,
             None => {
                 let stored = status.read().await?;
@@ -228,12 +239,24 @@ impl Session {
                 });
             }
         };
-        if start.status.callsign.as_deref().is_some_and(|fleet| fleet != settings.callsign.as_str()) {
+        let is_other_fleet =
+            start.status.callsign.as_deref().is_some_and(|fleet| fleet != settings.callsign.as_str());
+        if is_other_fleet {
             info!(
                 was = start.status.callsign,
                 "the callsign changed: what the other fleet agreed on is forgotten"
             );
-            status.change(memory::forget).await?;
+        }
+        let name = cluster.map(|name| name.to_string());
+        if is_other_fleet || start.status.member != name {
+            start.status.member.clone_from(&name);
+            let enter = move |status: &mut MultiClusterStatus| {
+                if is_other_fleet {
+                    memory::forget(status);
+                }
+                status.member.clone_from(&name);
+            };
+            status.change(enter).await?;
         }
         let settings = self.located(settings).await;
         Ok(Prepared::Ready(Box::new(Ready { object, settings, start, record, inventory, found })))

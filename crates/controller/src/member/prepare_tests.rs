@@ -190,3 +190,68 @@ async fn an_api_server_without_aggregated_discovery_stalls_the_member() {
     assert!(matches!(session.prepare().await, Prepared::Wait(_)));
     assert_eq!(session.stall.unwrap().reason, "UnsupportedApiServer");
 }
+
+/// Prepares the object with this callsign and status in a daemon with this cluster name. Returns the fleet and member
+/// that it would join as or the reason of its stall, and its status afterwards.
+async fn joins_as(callsign: &str, status: &Value, cluster: Option<&str>) -> (String, MultiClusterStatus) {
+    let mut edited = (*object(9990, 1)).clone();
+    (edited.spec.callsign, edited.status) =
+        (Some(callsign.into()), serde_json::from_value(status.clone()).unwrap());
+    let (stored, kept) = (json!(edited), KeptStatus::default());
+    let client = api_server(move |_, path, body| match path {
+        "/api" | "/apis" => no_kinds(path),
+        _ if path.contains("/multiclusters/") => (200, kept.answer(stored.clone(), &body)),
+        _ => (200, json!({"metadata": {}, "items": []})),
+    });
+    let Bench { mut session, object, .. } = bench_over(client.clone());
+    let cluster = cluster.map(|name| flagship_k8s_api::ClusterSettings::new(name.parse().unwrap()));
+    let context = crate::fixtures::context(client, Arc::clone(&session.context.joiner));
+    session.context = Arc::new(crate::daemon::context::Context { cluster, ..context });
+    object.send_replace(Arc::new(edited));
+    let outcome = match session.prepare().await {
+        Prepared::Ready(ready) => format!("{} {}", ready.settings.callsign, session.identity.member),
+        _ => session.stall.clone().unwrap().reason,
+    };
+    (outcome, session.stored().await.unwrap())
+}
+
+fn record(fleet: &str, member: Option<&str>) -> Value {
+    let configuration = flagship_k8s_api::ConfigurationStatus::from(&flagship_types::FleetConfig::default());
+    json!({"objectUid": "u-1", "callsign": fleet, "member": member, "term": 7, "configuration": configuration})
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_callsign_selects_the_kind_of_identity() {
+    let (plain, scoped) = (record("web", None), record("default/web", Some("east")));
+    for (callsign, status, cluster, outcome, member, term) in [
+        ("./web", &json!({}), Some("east"), "default/web east", Some("east"), None),
+        ("./web", &scoped, Some("east"), "default/web east", Some("east"), Some(7)),
+        ("web", &plain, Some("east"), "web newyork", None, Some(7)),
+        ("./web", &scoped, None, "NoClusterIdentity", Some("east"), Some(7)),
+        ("./web", &scoped, Some("west"), "ClusterRenamed", Some("east"), Some(7)),
+        // An invalid spec leaves the member in its fleet.
+        ("", &scoped, Some("east"), "default/web east", Some("east"), Some(7)),
+        // Edits.
+        ("./web", &plain, Some("east"), "default/web east", Some("east"), None),
+        ("web", &scoped, Some("east"), "web newyork", None, None),
+    ] {
+        let (found, stored) = joins_as(callsign, status, cluster).await;
+        assert_eq!(
+            (found.as_str(), stored.member.as_deref(), stored.term),
+            (outcome, member, term),
+            "{callsign} {status}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_status_from_elsewhere_brings_neither_its_name_nor_its_namespace() {
+    let mut restored = record("default/web", Some("west"));
+    restored["objectUid"] = json!("of-west");
+    let (outcome, stored) = joins_as("./web", &restored, Some("east")).await;
+    assert_eq!(
+        (outcome.as_str(), stored.member.as_deref(), stored.term),
+        ("default/web east", Some("east"), None)
+    );
+    assert_eq!(joins_as("", &record("blog/web", Some("east")), Some("east")).await.0, "default/web east");
+}

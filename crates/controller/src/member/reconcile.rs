@@ -470,7 +470,7 @@ impl Session {
         if object.metadata.generation == member.generation {
             return None;
         }
-        let settings = match object.spec.settings() {
+        let settings = match self.context.settings(&object) {
             Ok(settings) => pivot::inherit(&object, settings),
             Err(wrong) => {
                 // It goes on with the settings that were good.

@@ -1,4 +1,4 @@
-//! An object whose callsign belongs to another namespace: it says so, and takes no part in that fleet.
+//! An object whose callsign belongs to another namespace or object: it says so, and takes no part in that fleet.
 
 use flagship_k8s_api::{FIELD_MANAGER, MultiCluster, REFUSED_CALLSIGN_ANNOTATION};
 use flagship_types::Callsign;
@@ -74,13 +74,14 @@ impl Session {
     }
 
     fn explain(&self, refusal: &Refusal, callsign: &Callsign, is_annotated: bool) -> String {
+        let holder = if callsign.is_scoped() { "object" } else { "namespace" };
         let (cause, condition) = match refusal {
             Refusal::Taken { namespace, name, .. } => (
                 format!("callsign {callsign} belongs to the MultiCluster {namespace}/{name}"),
                 "delete that MultiCluster",
             ),
             Refusal::Annotated => (
-                format!("callsign {callsign} belonged to another namespace while this object existed"),
+                format!("callsign {callsign} belonged to another {holder} while this object existed"),
                 "make sure that nobody else needs it",
             ),
         };
@@ -93,7 +94,7 @@ impl Session {
         };
         format!(
             "{cause}, so this one does not join. Another application needs its own spec.callsign. To move that fleet to \
-             this namespace, {condition}{release}"
+             this {holder}, {condition}{release}"
         )
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flagship_k8s_api::{Destination, MultiCluster, MultiClusterStatus};
 use flagship_node::NodeEvent;
 use flagship_payload::{ApiError, Check, Cluster, Endings, IGNORE_PREFLIGHT_ANNOTATION, Inventory};
-use flagship_types::{Instant as BootInstant, Term, parse_duration};
+use flagship_types::{Instant as BootInstant, MemberName, Term, parse_duration};
 use jiff::Timestamp;
 use kube::{Api, ResourceExt as _};
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
@@ -166,7 +166,17 @@ impl Session {
 
     pub(crate) fn commands(&self) -> Commands<'_> {
         let daemon_namespace = self.context.options.lease_namespace.as_deref();
-        Commands { member: &self.identity.member, namespace: &self.identity.namespace, daemon_namespace }
+        let Identity { namespace, name, member, .. } = &self.identity;
+        Commands { object: name, member, namespace, daemon_namespace }
+    }
+
+    /// Names the member after this cluster, or else after its object. Only while no node runs.
+    pub(crate) fn go_by(&mut self, cluster: Option<&MemberName>) {
+        if let Some(member) = cluster.cloned().or_else(|| self.identity.name.parse().ok()) {
+            self.history.member = member.clone();
+            self.observed.identity.member = member.clone();
+            self.identity.member = member;
+        }
     }
 
     pub(crate) fn fencing(&self) -> Fencing {
@@ -265,9 +275,8 @@ impl Session {
             member.drain.confirm(&mut picture);
         }
         let object = self.object.borrow().clone();
-        let callsign =
-            view.settings.map(|settings| settings.callsign.as_str()).or(object.spec.callsign.as_deref());
-        self.observed.show(callsign.unwrap_or_default(), &picture.conditions);
+        let callsign = view.settings.map_or_else(|| object.fleet(), |settings| settings.callsign.to_string());
+        self.observed.show(&callsign, &picture.conditions);
         status.show(picture);
         progress.store(&mut self.history.kept);
     }
@@ -307,6 +316,7 @@ impl Session {
         let (handle, status) =
             StatusWriter::open(self.api.clone(), self.caller.clone(), name, uid, holder, self.recall.clone())
                 .await?;
+        self.go_by(status.member.as_ref().and_then(|name| name.parse().ok()).as_ref());
         self.history.restore(&status);
         self.ends.usurper = handle.usurper();
         self.status = Some(handle.clone());

@@ -41,7 +41,7 @@ fn must_stop(object: &MultiCluster) -> bool {
         return false;
     }
     let mut successors = status.members.iter().filter(|other| {
-        other.name != object.name_any()
+        Some(&*other.name) != object.member_name()
             && other.state != State::Left.as_str()
             && other.role.as_deref() != Some(Role::Witness.as_str())
     });

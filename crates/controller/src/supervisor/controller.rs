@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{Fencing, Lockdown, MultiCluster};
+use flagship_k8s_api::{ClusterSettings, Fencing, Lockdown, MultiCluster};
 use flagship_payload::{Capacity, SharedApi};
 use futures::StreamExt;
 use kube::runtime::events::{Recorder, Reporter};
@@ -63,14 +63,15 @@ impl Controller {
         joiner: Arc<dyn Joiner>,
         observer: Arc<dyn Observer>,
     ) -> Self {
-        Self::with_lockdown(client, options, Lockdown::default(), joiner, observer)
+        Self::configured(client, options, Lockdown::default(), None, joiner, observer)
     }
 
-    /// As [`Self::new`], with limits for all MultiClusters.
-    pub fn with_lockdown(
+    /// As [`Self::new`], with limits for all MultiClusters, and with the cluster's identity if it has one.
+    pub fn configured(
         client: Client,
         options: Options,
         lockdown: Lockdown,
+        cluster: Option<ClusterSettings>,
         joiner: Arc<dyn Joiner>,
         observer: Arc<dyn Observer>,
     ) -> Self {
@@ -81,6 +82,7 @@ impl Controller {
             client,
             options,
             lockdown,
+            cluster,
             callsigns: Default::default(),
             joiner,
             observer,

@@ -128,7 +128,7 @@ impl Check<'_> {
             conditions::get(&self.status.conditions, ConditionType::Stalled)
                 .is_some_and(|one| one.reason == reason)
         };
-        let settings = match object.spec.settings().map_err(|wrong| Stall::invalid_spec(&wrong)) {
+        let settings = match object.settings().map_err(|wrong| Stall::invalid_spec(&wrong)) {
             Ok(settings) => settings,
             Err(stall) if is_reported(&stall.reason) => match fallback::settings(object, self.status) {
                 Some(settings) => settings,
@@ -142,9 +142,14 @@ impl Check<'_> {
         };
         memory::restore(self.status, &settings.callsign)
             .map_err(|error| Problem::CannotJoin(error.to_string()))?;
+        let member = match self.context.cluster_name(object, &settings.callsign, Some(self.status)) {
+            Ok(cluster) => cluster.unwrap_or_else(|| self.identity.member.clone()),
+            Err(error) if is_reported(error.reason()) => return Ok(()),
+            Err(error) => return Err(Problem::CannotJoin(error.to_string())),
+        };
         // Replicas outside of pods may share a host, where the acting one has the port.
         let has_own_port = self.context.options.node.is_some() && settings.listen.is_none();
-        match self.context.joiner.probe(Probe::of(&settings, &self.identity.member)).await {
+        match self.context.joiner.probe(Probe::of(&settings, &member)).await {
             Err(error) if is_reported(error.reason()) => return Ok(()),
             Err(error) if error.is_about_certificates() => {
                 return Err(Problem::CannotJoin(error.to_string()));

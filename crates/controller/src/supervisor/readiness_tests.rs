@@ -127,3 +127,9 @@ async fn an_unable_pod_takes_the_lease_last_even_after_outages() {
     ReplicaLease::new(leases, Caller::new(context.observer), name, "pod-1".into()).acquire_last().await;
     assert_eq!(began.elapsed(), Duration::from_millis(32_750));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_without_the_clusters_name_does_not_replace_one_that_has_it() {
+    let scoped = json!({"spec": {"callsign": "./web"}, "status": {"member": "east"}});
+    assert!(verdict(&scoped, None).await.unwrap_err().contains("no --cluster-name"));
+}

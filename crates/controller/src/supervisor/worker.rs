@@ -325,7 +325,8 @@ impl Worker {
                 && let Some(callsign) = &status.callsign
                 && self.context.callsigns.refusal(&object, callsign).await.is_none()
             {
-                self.context.observer.overheard(&self.identity.member, status);
+                let cluster = status.member.as_ref().and_then(|name| name.parse().ok());
+                self.context.observer.overheard(cluster.as_ref().unwrap_or(&self.identity.member), status);
             }
             tokio::time::sleep(OVERHEAR).await;
         }
@@ -339,8 +340,11 @@ impl Worker {
         loop {
             let (seen, claims_changed) =
                 (object.borrow_and_update().clone(), self.context.callsigns.changed());
-            let mut wanted =
-                fallback::effective(&seen).map(|settings| Probe::of(&settings, &self.identity.member));
+            let mut wanted = fallback::effective(&seen).and_then(|settings| {
+                let cluster =
+                    self.context.cluster_name(&seen, &settings.callsign, seen.status.as_ref()).ok()?;
+                Some(Probe::of(&settings, cluster.as_ref().unwrap_or(&self.identity.member)))
+            });
             if let Some(probe) = &wanted
                 && self.context.callsigns.refusal(&seen, probe.callsign.as_str()).await.is_some()
             {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
-use flagship_types::{Callsign, MemberIdentity, MemberName, TrustDomain};
+use flagship_types::{Callsign, ClusterIdentity, MemberIdentity, MemberName, TrustDomain};
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 use x509_parser::certificate::X509Certificate;
@@ -32,7 +32,7 @@ pub(crate) enum LeafError {
     Rsa,
     /// No member's name in it.
     #[error(
-        "the certificate carries no URI spiffe://<trust-domain>/fleet/<callsign>/member/<name>: issue one with: flagship pki add-member --fleet CALLSIGN --member NAME --out DIR"
+        "the certificate carries no URI spiffe://<trust-domain>/fleet/<callsign>/member/<name>, and no single URI spiffe://<trust-domain>/cluster/<name>: issue one with: flagship pki add-member --fleet CALLSIGN --member NAME --out DIR"
     )]
     NoIdentity,
 }
@@ -41,6 +41,7 @@ pub(crate) enum LeafError {
 #[derive(Debug, Clone)]
 pub(crate) struct Leaf {
     pub(crate) identities: Vec<MemberIdentity>,
+    pub(crate) cluster: Option<ClusterIdentity>,
     pub(crate) subject: String,
     pub(crate) not_before: SystemTime,
     pub(crate) not_after: SystemTime,
@@ -57,13 +58,16 @@ impl Leaf {
         if matches!(certificate.public_key().parsed(), Ok(PublicKey::RSA(_))) {
             return Err(LeafError::Rsa);
         }
-        let identities = identities(&certificate);
-        if identities.is_empty() {
+        let uris = uris(&certificate);
+        let identities: Vec<_> = uris.iter().filter_map(|uri| uri.parse().ok()).collect();
+        let cluster = ClusterIdentity::among(uris);
+        if identities.is_empty() && cluster.is_none() {
             return Err(LeafError::NoIdentity);
         }
         let validity = certificate.validity();
         Ok(Self {
             identities,
+            cluster,
             subject: certificate.subject().to_string(),
             not_before: system_time(validity.not_before.timestamp()),
             not_after: system_time(validity.not_after.timestamp()),
@@ -74,18 +78,27 @@ impl Leaf {
     /// The trust domain under which it serves this member.
     pub(crate) fn trust_domain_for(&self, callsign: &Callsign, member: &MemberName) -> Option<&TrustDomain> {
         let serves = |id: &&MemberIdentity| id.callsign == *callsign && id.member == *member;
-        self.identities.iter().find(serves).map(|id| &id.trust_domain)
+        let cluster = self.cluster.as_ref().filter(|cluster| cluster.is(callsign, member));
+        cluster
+            .map(|id| &id.trust_domain)
+            .or_else(|| self.identities.iter().find(serves).map(|id| &id.trust_domain))
+    }
+
+    /// The first few names it carries, for a sentence.
+    pub(crate) fn names(&self) -> String {
+        let members = self.identities.iter().take(4).map(ToString::to_string);
+        self.cluster.iter().map(ToString::to_string).chain(members).collect::<Vec<_>>().join(", ")
     }
 }
 
-fn identities(certificate: &X509Certificate<'_>) -> Vec<MemberIdentity> {
+fn uris<'a>(certificate: &X509Certificate<'a>) -> Vec<&'a str> {
     let names = certificate.subject_alternative_name().ok().flatten();
     let names = names.map(|names| names.value.general_names.as_slice()).unwrap_or_default();
-    let identity = |name: &GeneralName<'_>| match name {
-        GeneralName::URI(uri) => uri.parse().ok(),
+    let uri = |name: &GeneralName<'a>| match name {
+        GeneralName::URI(uri) => Some(*uri),
         _ => None,
     };
-    names.iter().filter_map(identity).collect()
+    names.iter().filter_map(uri).collect()
 }
 
 pub(super) fn system_time(unix_seconds: i64) -> SystemTime {
@@ -128,11 +141,5 @@ impl PeerCertificate {
 
     pub(crate) fn expired(&self, now: SystemTime) -> bool {
         self.leaf.not_after < now
-    }
-
-    /// The names it carries, for a sentence.
-    pub(crate) fn names(&self) -> String {
-        let names: Vec<_> = self.leaf.identities.iter().take(4).map(ToString::to_string).collect();
-        names.join(", ")
     }
 }

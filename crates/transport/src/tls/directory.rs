@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use flagship_types::{Callsign, MemberName, TlsNames};
+use flagship_types::{Callsign, ClusterIdentity, MemberName, TlsNames};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -17,7 +17,7 @@ use crate::limits::MAX_TLS_FILE_BYTES;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// There is none.
-    #[error("there is no certificate for member {member} of fleet {callsign}: {} is missing", file.display())]
+    #[error("there is no certificate for {}: {} is missing", holder(callsign, member), file.display())]
     Missing {
         /// The file that was looked for.
         file: PathBuf,
@@ -85,12 +85,27 @@ pub enum TlsError {
     NotSigned(PathBuf),
 }
 
+fn holder(callsign: &Callsign, member: &MemberName) -> String {
+    if callsign.is_scoped() {
+        format!("cluster {member}")
+    } else {
+        format!("member {member} of fleet {callsign}")
+    }
+}
+
 /// The command that makes a member's certificate anew, and what to do with it. `to` is where this process reads it, unless
 /// it is another's. Which cluster and Secret that is only the command line knows, and so it is with who
 /// issued it: a certificate from another issuer would cut the member off.
-pub(crate) fn renewal(callsign: impl Display, member: impl Display, to: Option<&Path>) -> String {
+pub(crate) fn renewal(callsign: &str, member: impl Display, to: Option<&Path>) -> String {
     let to =
         to.map_or("the directory that its daemon reads (--tls-dir)".into(), |to| to.display().to_string());
+    if callsign.parse().as_ref().is_ok_and(Callsign::is_scoped) {
+        return format!(
+            "if cert-manager or SPIRE issued it, have that renew it; otherwise renew it with: \
+             flagship pki add-cluster --cluster {member} --out pki-clusters --force; pki-clusters is where the clusters' \
+             ca.key is kept. Then apply pki-clusters/{member}/secret.yaml, or copy the files beside it to {to}; no restart is needed"
+        );
+    }
     format!(
         "if cert-manager or SPIRE issued it, have that renew it; otherwise renew it with: \
          flagship pki add-member --fleet {callsign} --member {member} --out pki --force; pki is where the fleet's ca.key is \
@@ -110,7 +125,7 @@ pub(crate) struct TlsFiles {
     pub(crate) revoked: Option<Vec<u8>>,
 }
 
-/// `--tls-dir`: one pair, or `<callsign>/<member>/` with one each.
+/// `--tls-dir`: one pair, or `<callsign>/<member>/` with one each and `cluster/` with that of the cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct TlsDirectory(pub(crate) PathBuf);
 
@@ -171,11 +186,19 @@ impl TlsDirectory {
 
     /// Whom the certificate of one directory is for, in one fleet.
     fn names_in(&self, dir: &Path, callsign: &Callsign) -> Result<Vec<MemberName>, TlsError> {
+        let identities = self.leaf_in(dir)?.into_iter().flat_map(|leaf| leaf.identities);
+        Ok(identities
+            .filter(|identity| identity.callsign == *callsign)
+            .map(|identity| identity.member)
+            .collect())
+    }
+
+    fn leaf_in(&self, dir: &Path) -> Result<Option<Leaf>, TlsError> {
         let file = dir.join(file_names(dir).certificate);
         let content = match read_bounded(&file) {
             Ok(content) => content,
             Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-                return Ok(Vec::new());
+                return Ok(None);
             }
             Err(source) => return Err(TlsError::Read { file, source }),
         };
@@ -183,13 +206,18 @@ impl TlsDirectory {
         let first = CertificateDer::pem_slice_iter(&content).next();
         let first = first.ok_or_else(|| malformed("holds no certificate in PEM".into()))?;
         let first = first.map_err(|e| malformed(format!("is not a list of certificates in PEM: {e}")))?;
-        let leaf = Leaf::read(&first).map_err(|e| malformed(format!("cannot be used: {e}")))?;
-        let of_fleet = leaf.identities.into_iter().filter(|identity| identity.callsign == *callsign);
-        Ok(of_fleet.map(|identity| identity.member).collect())
+        Leaf::read(&first).map(Some).map_err(|e| malformed(format!("cannot be used: {e}")))
     }
 
     fn dir_of(&self, callsign: &Callsign, member: &MemberName) -> PathBuf {
-        // A callsign holds no '/', but `..` would still lead out of the directory.
+        if callsign.is_scoped() {
+            let own = self.0.join(ClusterIdentity::DIRECTORY);
+            let is_on_top =
+                || self.leaf_in(&self.0).ok().flatten().is_some_and(|leaf| leaf.cluster.is_some());
+            let is_there = own.join(file_names(&own).certificate).exists();
+            return if !is_there && is_on_top() { self.0.clone() } else { own };
+        }
+        // A plain callsign holds no '/', but `..` would still lead out of the directory.
         if !callsign.as_str().starts_with('.') {
             let own = self.0.join(callsign.as_str()).join(member.as_str());
             if own.is_dir() {
@@ -242,11 +270,14 @@ mod tests {
     fn commands_work_as_printed() {
         let (callsign, member): (Callsign, MemberName) =
             ("federation".parse().unwrap(), "newyork".parse().unwrap());
-        let ours = renewal(&callsign, &member, Some(Path::new("/srv/tls")));
+        let ours = renewal(callsign.as_str(), &member, Some(Path::new("/srv/tls")));
         check(&ours, 1);
         assert!(ours.starts_with("if cert-manager or SPIRE issued it"), "{ours}");
-        let theirs = renewal(&callsign, "ITS-NAME", None);
+        let theirs = renewal(callsign.as_str(), "ITS-NAME", None);
         check(&theirs, 1);
+        let of_cluster = renewal("shop/web", "east", None);
+        check(&of_cluster, 1);
+        assert!(of_cluster.contains("add-cluster --cluster east"), "{of_cluster}");
         assert!(ours.contains("copy pki/newyork/* to /srv/tls;"), "{ours}");
         assert!(theirs.contains("copy pki/ITS-NAME/* to the directory that its daemon reads"), "{theirs}");
         check(&super::super::certificate::LeafError::Rsa.to_string(), 1);

@@ -49,7 +49,7 @@ pub struct CertificateInfo {
 impl CertificateInfo {
     /// The command that makes it anew, and where its files then go.
     pub(crate) fn renewal(&self) -> String {
-        renewal(&self.callsign, &self.member, Some(&self.dir))
+        renewal(self.callsign.as_str(), &self.member, Some(&self.dir))
     }
 
     /// What to tell people about its age; `None` while more than 30 % of its life is left.
@@ -181,14 +181,25 @@ fn revocation_lists(files: &TlsFiles) -> Result<Vec<CertificateRevocationListDer
 /// Whose certificate it is instead. The half of the name that fits tells which mistake was made.
 fn for_another(leaf: &Leaf, file: PathBuf, callsign: &Callsign, member: &MemberName) -> TlsError {
     let (callsign, member) = (callsign.clone(), member.clone());
+    if callsign.is_scoped() {
+        return match &leaf.cluster {
+            Some(other) => TlsError::OtherMember { file, found: other.name.clone(), member },
+            None => TlsError::Malformed {
+                file,
+                problem: format!(
+                    "needs one URI spiffe://<trust-domain>/cluster/{member}, and is for {}",
+                    leaf.names()
+                ),
+            },
+        };
+    }
     if let Some(other) = leaf.identities.iter().find(|other| other.callsign == callsign) {
         return TlsError::OtherMember { file, found: other.member.clone(), member };
     }
     if let Some(other) = leaf.identities.iter().find(|other| other.member == member) {
         return TlsError::OtherFleet { file, found: other.callsign.clone(), callsign };
     }
-    let found = leaf.identities.iter().take(4).map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    TlsError::WrongIdentity { file, found, callsign, member }
+    TlsError::WrongIdentity { file, found: leaf.names(), callsign, member }
 }
 
 fn leaf_error(file: &Path, error: &LeafError) -> TlsError {

@@ -25,11 +25,20 @@ use sha2::{Digest, Sha256};
 pub(crate) fn server_name(callsign: &flagship_types::Callsign) -> String {
     let hash = Sha256::digest(callsign.as_str().as_bytes());
     let hex: String = hash[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("f-{hex}.flagship")
+    format!("{}{hex}.flagship", if callsign.is_scoped() { SCOPED } else { "f-" })
+}
+
+/// Lets a listener recognise a fleet of cluster identities that it does not have.
+const SCOPED: &str = "c-";
+
+/// Whether it is the [`server_name`] of a scoped fleet.
+pub(crate) fn is_scoped_name(name: &str) -> bool {
+    name.starts_with(SCOPED) && is_server_name(name)
 }
 
 /// Whether a name is one that [`server_name`] makes, of whatever fleet: only members ask for such names.
 pub(crate) fn is_server_name(name: &str) -> bool {
-    let hex = name.strip_prefix("f-").and_then(|rest| rest.strip_suffix(".flagship"));
+    let hex =
+        name.strip_prefix("f-").or(name.strip_prefix(SCOPED)).and_then(|rest| rest.strip_suffix(".flagship"));
     hex.is_some_and(|hex| hex.len() == 16 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }

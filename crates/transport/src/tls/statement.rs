@@ -133,8 +133,7 @@ impl StatementVerifier {
         let (leaf, intermediates) = chain.split_first().ok_or("it carries no certificate")?;
         let facts = Leaf::read(leaf).map_err(|e| e.to_string())?;
         if facts.trust_domain_for(&self.callsign, owner) != Some(&self.trust_domain) {
-            let names: Vec<_> = facts.identities.iter().take(4).map(ToString::to_string).collect();
-            return Err(format!("it was signed with the certificate of {}", names.join(", ")));
+            return Err(format!("it was signed with the certificate of {}", facts.names()));
         }
         if !self.trust.is_signed_by(
             leaf,

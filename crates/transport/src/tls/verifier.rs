@@ -9,8 +9,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use super::certificate::Leaf;
-use super::server_name;
 use super::trust::{Trust, Usage};
+use super::{is_scoped_name, server_name};
 
 /// Verifies chain and usage. The identity in it is compared with the Hello, which comes later; host names mean
 /// nothing between members.
@@ -61,8 +61,11 @@ impl ServerCertVerifier for FleetVerifier {
 }
 
 fn is_of_another_fleet(leaf: &CertificateDer<'_>, asked: &ServerName<'_>) -> bool {
-    Leaf::read(leaf)
-        .is_ok_and(|leaf| leaf.identities.iter().all(|id| server_name(&id.callsign) != asked.to_str()))
+    let asked = asked.to_str();
+    Leaf::read(leaf).is_ok_and(|leaf| match is_scoped_name(&asked) {
+        true => leaf.cluster.is_none(),
+        false => leaf.identities.iter().all(|id| server_name(&id.callsign) != asked),
+    })
 }
 
 impl ClientCertVerifier for FleetVerifier {

@@ -1,6 +1,7 @@
 //! Real links between members, over mutual TLS on the loopback interface.
 
 mod authority;
+mod clusters;
 mod honest;
 mod hostile;
 mod issuers;

@@ -30,7 +30,7 @@ pub(crate) fn name(text: &str) -> MemberName {
 }
 
 pub(crate) fn callsign(text: &str) -> Callsign {
-    Callsign::new(text).unwrap()
+    text.parse().unwrap()
 }
 
 /// A fleet's authority, and a directory for its members' certificates.

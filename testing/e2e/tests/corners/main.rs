@@ -3,6 +3,7 @@
 
 mod auditor;
 mod bad_input;
+mod cluster_identities;
 mod drain;
 mod fencing;
 mod fitness;

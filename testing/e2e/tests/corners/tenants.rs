@@ -31,7 +31,7 @@ fn edit_binding(namespace: &str, account_namespace: &str, account: &str) -> Valu
     })
 }
 
-async fn add_blog_namespace(member: &Member) -> Result<()> {
+pub(crate) async fn add_blog_namespace(member: &Member) -> Result<()> {
     member
         .cluster
         .apply(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": BLOG}}))
@@ -48,7 +48,7 @@ fn copy(member: &Member) -> Value {
     copy
 }
 
-async fn multiclusters(member: &Member, namespace: &str) -> Result<Api<DynamicObject>> {
+pub(crate) async fn multiclusters(member: &Member, namespace: &str) -> Result<Api<DynamicObject>> {
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("kube-vip.io", "v1alpha1", "MultiCluster"));
     Ok(Api::namespaced_with(member.cluster.client().await?, namespace, &kind))
 }
@@ -66,11 +66,11 @@ async fn status(api: &Api<DynamicObject>, wanted: impl Fn(&Value) -> bool) -> Re
     }
 }
 
-fn has_reason(status: &Value, reason: &str) -> bool {
+pub(crate) fn has_reason(status: &Value, reason: &str) -> bool {
     status["conditions"].as_array().into_iter().flatten().any(|condition| condition["reason"] == reason)
 }
 
-fn leads(status: &Value) -> bool {
+pub(crate) fn leads(status: &Value) -> bool {
     status["leading"] == true && status["ready"] == true
 }
 

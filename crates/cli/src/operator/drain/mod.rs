@@ -119,7 +119,7 @@ async fn await_confirmations(
         let confirms = |object: &&MultiCluster| object.status.as_ref().is_some_and(Drain::is_confirmed);
         let confirmed: BTreeSet<_> = objects.iter().filter(confirms).map(key).collect();
         let before = waiting.len();
-        waiting.retain(|(_, member)| !confirmed.contains(&(member.namespace.clone(), member.name.clone())));
+        waiting.retain(|(_, member)| !confirmed.contains(&(member.namespace.clone(), member.object.clone())));
         if waiting.len() < before {
             progressed = Instant::now();
         } else {
@@ -165,7 +165,7 @@ async fn verify(cluster: &Cluster, tally: &mut Tally) -> Result<(), Stop> {
         Stop::new(Exit::Unreachable, format!("cannot verify the drain of {}: {error}", cluster.context))
     })?;
     for object in objects {
-        let (callsign, name) = (object.spec.callsign.as_deref().unwrap_or_default(), object.name_any());
+        let (callsign, name) = (&object.fleet(), object.name_any());
         if Drain::of(&object).is_none() {
             tally.fail_once(callsign, format!("{name} was created or undrained during the drain"));
         } else if object.status.as_ref().is_some_and(|status| status.leading) {

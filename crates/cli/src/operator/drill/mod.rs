@@ -218,11 +218,11 @@ impl Plan<'_> {
         for one in &self.scene.found {
             lines.push(report::standing(one).await);
         }
-        let Found { name, namespace, cluster, status, .. } = self.home;
+        let Found { name, object, namespace, cluster, status, .. } = self.home;
         lines.push(format!("Unless {name} leads, return with: flagship switchover --to {}", quoted(name)));
         if !status.chosen {
             let annotation = quoted(&format!("{BY_RANK_ANNOTATION}={}", self.home.by_rank("drill")));
-            let (kubectl, namespace, name) = (&cluster.kubectl, quoted(namespace), quoted(name));
+            let (kubectl, namespace, name) = (&cluster.kubectl, quoted(namespace), quoted(object));
             lines.push(format!(
                 "Then let rank decide again: {kubectl} annotate mc -n {namespace} {name} {annotation}"
             ));

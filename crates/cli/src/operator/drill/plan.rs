@@ -103,7 +103,7 @@ async fn no_way_back(home: &Found) -> Option<String> {
 
 /// Running pods survive a cordon or a new taint, but could not come back.
 async fn no_node(home: &Found, cluster: &Cluster) -> Option<String> {
-    let owner = Owner { namespace: home.namespace.clone(), name: home.name.clone() };
+    let owner = Owner { namespace: home.namespace.clone(), name: home.object.clone() };
     let plan = manifests::plan(cluster, &owner, &home.spec).await?;
     let obstacle = match cluster.preflight_restart(&plan).await {
         Ok(found) => found.into_iter().find(|obstacle| obstacle.severity > Severity::Warning)?,

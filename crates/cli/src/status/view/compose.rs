@@ -68,9 +68,8 @@ impl StatusView {
                 Ok(objects) if objects.is_empty() => empty.push(answer.context.clone()),
                 Ok(objects) => {
                     for (object, renewal) in objects {
-                        let name = object.metadata.name.clone().unwrap_or_default();
-                        let callsign = object.spec.callsign.clone().unwrap_or_default();
-                        fleets.entry(callsign).or_default().push(Found {
+                        let name = crate::cluster::member_name(object, &answer.context).to_owned();
+                        fleets.entry(object.fleet()).or_default().push(Found {
                             context: &answer.context,
                             kubectl: &answer.kubectl,
                             name,
@@ -383,8 +382,13 @@ fn alarms(
     }
     for (at, one) in found.iter().enumerate() {
         if let Some(other) = found[..at].iter().find(|other| other.name == one.name) {
+            let remedy = match one.object.uses_cluster_identity() {
+                true if other.context == one.context => "give one of the two objects another callsign",
+                true => "give each cluster its own --cluster-name",
+                false => "rename one of the two objects",
+            };
             alarms.push(format!(
-                "ONE NAME TWICE: {} in {} and in {}; rename one of the two objects",
+                "ONE NAME TWICE: {} in {} and in {}; {remedy}",
                 one.name, other.context, one.context
             ));
         }
@@ -428,7 +432,7 @@ fn old_news(one: &Found<'_>, now: Timestamp) -> Option<String> {
         return Some(format!("{what}. {}", next(silence, one.kubectl)));
     }
     let namespace = one.object.metadata.namespace.as_deref().unwrap_or_default();
-    let label = owner_label(namespace, &one.name);
+    let label = owner_label(namespace, one.object.metadata.name.as_deref().unwrap_or_default());
     (silence.may_lead(status) || left_behind(status) > 0).then(|| {
         format!(
             "{what}. It was forgotten, so nobody waits for it; what it applied and still runs is shown by: {} get all -A -l \
