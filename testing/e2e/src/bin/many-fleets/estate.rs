@@ -13,6 +13,7 @@ use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
+use crate::Arguments;
 use crate::history::History;
 
 /// The better rank of `testing/manifests`, and the other.
@@ -23,20 +24,17 @@ const SETTLE: Duration = Duration::from_secs(240);
 pub(crate) struct Estate {
     pub fleet: Fleet,
     pub history: History,
-    /// Each is a callsign and a namespace.
+    /// Each is a namespace, and with member certificates a callsign too.
     apps: Vec<String>,
+    cluster_identities: bool,
     kubeconfig: PathBuf,
     pki: PathBuf,
 }
 
 impl Estate {
     /// Starts the clusters and daemons, with namespaces, permissions and certificates but no MultiCluster.
-    pub(crate) async fn start(
-        harness: &Harness,
-        flagship: &Flagship,
-        fleets: usize,
-        quorum: bool,
-    ) -> Result<Self> {
+    pub(crate) async fn start(harness: &Harness, flagship: &Flagship, arguments: &Arguments) -> Result<Self> {
+        let Arguments { fleets, quorum, cluster_identities, .. } = *arguments;
         let mut layout = Layout::from(two_members()?);
         for plan in &mut layout.plans {
             plan.replicas = 2;
@@ -44,41 +42,58 @@ impl Estate {
         if quorum {
             layout = Layout { witness: Some(WitnessPlan::new()), ..layout }.in_quorum();
         }
+        if cluster_identities {
+            layout = layout.with_cluster_identities()?;
+        }
         let fleet = Fleet::start(harness, flagship, layout).await?;
-        let apps: Vec<_> = (1..=fleets).map(|number| format!("app{number:04}")).collect();
-        let pki = harness.state_dir().join("pki");
+        let apps: Vec<_> = (1..=fleets).map(app).collect();
+        let pki = if cluster_identities { fleet.tls_dir.clone() } else { harness.state_dir().join("pki") };
         for app in &apps {
+            add_namespace(&fleet, app).await?;
+            if cluster_identities {
+                continue;
+            }
             let names = [LEADER, STANDBY, "witness"];
             flagship.make_certificates(app, &names, &pki.join(app))?;
             for name in names {
                 copy_certificates(&pki.join(app).join(name), &fleet.tls_dir.join(name).join(app).join(name))?;
             }
-            for member in &fleet.members {
-                member
-                    .cluster
-                    .apply(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": app}}))
-                    .await?;
-                member.cluster.apply(binding(app, member.cluster.lease_namespace())).await?;
-            }
         }
         if let Some(witness) = &fleet.witness {
             witness.terminate().await?;
-            witness.start_again_for(&apps).await?;
+            witness.start_again_for(if cluster_identities { &[] } else { &apps }).await?;
         }
         let history = History::follow(&fleet).await?;
-        Ok(Self { fleet, history, apps, kubeconfig: harness.kubeconfig(), pki })
+        Ok(Self { fleet, history, apps, cluster_identities, kubeconfig: harness.kubeconfig(), pki })
     }
 
     pub(crate) async fn apply(&self) -> Result<()> {
         for app in &self.apps {
-            for member in &self.fleet.members {
-                let mut object = member.plan.object.clone();
-                object["metadata"]["namespace"] = json!(app);
-                let spec = &mut object["spec"];
-                spec["callsign"] = json!(app);
-                spec["payload"] = json!(payload("web", app).map(|object| object.to_string()).join("\n---\n"));
-                member.cluster.apply(object).await?;
+            self.apply_one(app).await?;
+        }
+        Ok(())
+    }
+
+    /// One more fleet, in a new namespace.
+    pub(crate) async fn add(&self, number: usize) -> Result<()> {
+        add_namespace(&self.fleet, &app(number)).await?;
+        self.apply_one(&app(number)).await
+    }
+
+    async fn apply_one(&self, app: &str) -> Result<()> {
+        for member in &self.fleet.members {
+            let mut object = member.plan.object.clone();
+            object["metadata"]["namespace"] = json!(app);
+            let spec = &mut object["spec"];
+            spec["callsign"] = json!(app);
+            spec["payload"] = json!(payload("web", app).map(|object| object.to_string()).join("\n---\n"));
+            if self.cluster_identities {
+                spec["callsign"] = json!("./web");
+                let fields = spec.as_object_mut().context("a manifest has no spec")?;
+                fields.retain(|field, _| field != "serviceAddress" && field != "fleet");
+                object["metadata"]["name"] = json!("web");
             }
+            member.cluster.apply(object).await?;
         }
         Ok(())
     }
@@ -144,6 +159,21 @@ impl Estate {
         let objects = api.list(&ListParams::default()).await.context("list MultiClusters")?;
         Ok(objects.into_iter().map(|object| object.data["status"].clone()).collect())
     }
+}
+
+fn app(number: usize) -> String {
+    format!("app{number:04}")
+}
+
+async fn add_namespace(fleet: &Fleet, name: &str) -> Result<()> {
+    for member in &fleet.members {
+        member
+            .cluster
+            .apply(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}))
+            .await?;
+        member.cluster.apply(binding(name, member.cluster.lease_namespace())).await?;
+    }
+    Ok(())
 }
 
 fn ready(status: &Value) -> &Value {

@@ -39,6 +39,9 @@ struct Arguments {
     /// Mode Quorum, with a witness
     #[arg(long)]
     quorum: bool,
+    /// One identity per cluster instead of certificates per fleet. At the end one more fleet is added, without a restart
+    #[arg(long, conflicts_with = "other_build")]
+    cluster_identities: bool,
     /// Seconds that are measured at rest
     #[arg(long, default_value_t = 180)]
     rest: u64,
@@ -58,7 +61,7 @@ async fn main() -> Result<ExitCode> {
     }
     let scratch = Scratch::create()?;
     let harness = Harness::open(scratch.path(), Mode::Namespaces)?;
-    let estate = Estate::start(&harness, &Flagship::find()?, arguments.fleets, arguments.quorum).await?;
+    let estate = Estate::start(&harness, &Flagship::find()?, &arguments).await?;
     let harm = measure(&arguments, &estate).await.with_context(|| estate.fleet.log_tails(30))?;
     if harm > 0 {
         eprintln!("{}", estate.fleet.log_tails(3000));
@@ -99,7 +102,26 @@ async fn measure(arguments: &Arguments, estate: &Estate) -> Result<usize> {
     for build in other.iter().chain([&estate.fleet.flagship]) {
         harm += undisturbed(estate, "rolling update", roll_out(estate, build)).await?;
     }
-    Ok(harm + lose_leader(estate, arguments).await?)
+    harm += lose_leader(estate, arguments).await?;
+    if arguments.cluster_identities {
+        add_fleet(estate, arguments.fleets + 1).await?;
+    }
+    Ok(harm)
+}
+
+/// Ends the cut, and fails unless one more fleet starts in the processes that run.
+async fn add_fleet(estate: &Estate, number: usize) -> Result<()> {
+    estate.fleet.heal().await?;
+    estate.settle().await?;
+    let (before, began) = (estate.fleet.pids().await?, Instant::now());
+    estate.add(number).await?;
+    estate.settle().await?;
+    ensure!(estate.fleet.pids().await? == before, "a process restarted");
+    println!(
+        "fleet {number}: ready in both clusters after {:.1} s, no process restarted",
+        began.elapsed().as_secs_f64()
+    );
+    Ok(())
 }
 
 /// Counts the fleets that lose a pod, or start a second payload, during `work`.
