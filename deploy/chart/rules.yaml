@@ -153,7 +153,7 @@ groups:
           summary: '{{ $labels.member }} of fleet {{ $labels.callsign }} needs help: {{ or $labels.reason "its API requests fail" }}.'
           runbook: docs/troubleshooting.md#flagshipmemberstalled
       - alert: FlagshipNoMember
-        expr: job:flagship_processes:count unless on (cluster, job) (flagship_role or flagship_condition)
+        expr: job:flagship_processes:count unless on (cluster, job) (flagship_role or flagship_condition or flagship_witness_fleet_limit)
         for: 5m
         labels: {severity: warning}
         annotations:

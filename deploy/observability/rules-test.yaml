@@ -253,6 +253,9 @@ tests:
       - {series: 'flagship_build_info{job="flagship", cluster="well", pod="waits"}', values: 1x20}
       - {series: 'flagship_build_info{job="flagship", cluster="well", pod="acts"}', values: 1x20}
       - {series: 'flagship_role{job="flagship", cluster="well", pod="acts", role="Standby"}', values: 1x20}
+      # A witness that no cluster has asked for a fleet yet.
+      - {series: 'flagship_build_info{job="flagship-witness", cluster="third"}', values: 1x20}
+      - {series: 'flagship_witness_fleet_limit{job="flagship-witness", cluster="third"}', values: 1000x20}
     promql_expr_test:
       - eval_time: 1m
         expr: *firing

@@ -58,8 +58,8 @@ pub use replicas::{
 pub use serving::{MIN_AVAILABLE_ANNOTATION, ServingStatus, WorkloadStatus};
 pub use settings::{ApplySettings, FieldError, PayloadSource, ServiceKey, Settings, SourceKind};
 pub use spec::{
-    ApplySpec, DeletionPolicy, ElectionSpec, Failback, Fencing, KeyRef, KubeConfigRef, KubeConfigSpec,
-    MembershipSpec, Mode, MultiCluster, MultiClusterSpec, PayloadFrom, ServiceRef,
+    ApplySpec, DEFAULT_PORT, DeletionPolicy, ElectionSpec, Failback, Fencing, KeyRef, KubeConfigRef,
+    KubeConfigSpec, MembershipSpec, Mode, MultiCluster, MultiClusterSpec, PayloadFrom, ServiceRef,
 };
 pub use status::{
     FailedLead, HistoryEntry, InventoryEntry, JobRun, KeptObject, LeadPhases, MemberCounts, MemberStatus,

@@ -142,7 +142,7 @@ pub struct MultiClusterSpec {
 }
 
 /// The port of a member that names none.
-pub(crate) const DEFAULT_PORT: i64 = 9990;
+pub const DEFAULT_PORT: i64 = 9990;
 
 fn default_port() -> i64 {
     DEFAULT_PORT

@@ -143,9 +143,10 @@ async fn tls_handshake(
         let _ = io.write_all(&UNRECOGNIZED_NAME).await;
         drain(io).await;
         // Clusters dial all their peers for every scoped fleet, and not all of them have it.
-        let is_ordinary = asked.as_deref().is_some_and(is_scoped_name);
-        let explanation = (!is_ordinary).then(|| no_such_fleet(of_a_fleet));
-        return Err(Refused { endpoints: routes.all(), explanation });
+        return Err(match asked.as_deref().is_some_and(is_scoped_name) {
+            true => Refused { endpoints: Vec::new(), explanation: None },
+            false => Refused { endpoints: routes.all(), explanation: Some(no_such_fleet(of_a_fleet)) },
+        });
     };
     *begun = of_a_fleet.then(|| state.clone());
     let other_fleet = state.reception.is_none() && asked.as_deref() != Some(state.server_name.as_str());

@@ -9,7 +9,7 @@ use flagship_node::KnownMember;
 use flagship_types::{Callsign, MemberName};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -91,7 +91,8 @@ struct Table {
 struct Entry {
     /// Its members, or the cluster that asked for it.
     clusters: Vec<MemberName>,
-    is_unreadable: bool,
+    /// Why it has no node, and since when no cluster has asked for it.
+    trouble: Option<(String, Instant)>,
 }
 
 impl Table {
@@ -135,13 +136,15 @@ impl Intake {
         if !fleet.is_scoped() {
             return Err(table.refuse(cluster, "only fleets NAMESPACE/NAME are taken on request".into()));
         }
-        match table.fleets.get(fleet) {
-            Some(entry) if entry.is_unreadable => {
-                let cause = format!("the witness cannot read its record of fleet {fleet}: see its log");
+        let is_full = table.fleets.len() >= limit;
+        match table.fleets.get_mut(fleet) {
+            Some(Entry { trouble: Some((trouble, asked)), .. }) => {
+                *asked = Instant::now();
+                let cause = format!("the witness cannot serve fleet {fleet}: {trouble}");
                 return Err(table.refuse(cluster, cause));
             }
             Some(_) => return Ok(()),
-            None if table.fleets.len() >= limit => {
+            None if is_full => {
                 let heaviest = table.heaviest();
                 let cause = format!(
                     "the witness has reached its limit of {limit} fleets{heaviest}. Raise its --max-fleets"
@@ -150,7 +153,7 @@ impl Intake {
             }
             None => {}
         }
-        table.fleets.insert(fleet.clone(), Entry { clusters: vec![cluster.clone()], is_unreadable: false });
+        table.fleets.insert(fleet.clone(), Entry { clusters: vec![cluster.clone()], trouble: None });
         table.arrivals.push(fleet.clone());
         self.0.arrived.notify_one();
         let count = table.fleets.len();
@@ -183,6 +186,15 @@ impl Intake {
         if let Some(entry) = self.table().fleets.get_mut(fleet).filter(|_| !members.is_empty()) {
             entry.clusters = members.iter().map(|member| member.name.clone()).collect();
         }
+    }
+
+    /// Records why a fleet has no node, for the clusters that ask. Returns whether none has for so long that it is gone.
+    pub(crate) fn set_trouble(&self, fleet: &Callsign, trouble: Option<&str>) -> bool {
+        let mut table = self.table();
+        let Some(entry) = table.fleets.get_mut(fleet) else { return false };
+        let asked = entry.trouble.take().map_or_else(Instant::now, |(_, asked)| asked);
+        entry.trouble = trouble.map(|trouble| (trouble.to_owned(), asked));
+        trouble.is_some() && asked.elapsed() >= self.0.settings.forget_after
     }
 
     /// After how long without a link a fleet is gone.
@@ -226,9 +238,8 @@ impl Intake {
         loop {
             let (dir, fleet) = (Arc::clone(&self.0.dir), callsign.clone());
             let opened = blocking(move || FleetFile::open(dir, fleet)).await;
-            if let Some(entry) = self.table().fleets.get_mut(callsign) {
-                entry.is_unreadable = opened.is_err();
-            }
+            // A damaged record is never deleted: a person decides.
+            self.set_trouble(callsign, opened.is_err().then_some("it cannot read its record; see its log"));
             match opened {
                 Ok(file) => return Arc::new(file),
                 Err(error) => teller.tell_trouble(&format!("fleet {callsign} has no witness here: {error}")),

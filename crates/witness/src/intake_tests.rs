@@ -156,6 +156,21 @@ async fn a_fleet_without_members_goes_soon_and_one_that_is_cut_off_late() {
     assert!(again.restored.record.is_none() && again.known.is_empty());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_fleet_that_cannot_start_is_refused_with_the_cause_and_goes_when_nobody_asks() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = FleetFile::open(Arc::new(StateDir::open(dir.path()).unwrap()), fleet("shop/web")).unwrap();
+    file.begin(&name("former-name"), 1).unwrap();
+    drop(file);
+    let witness = Process::start(dir.path(), 2);
+    for _ in 0..3 {
+        sleep(FORGET_AFTER / 2).await;
+        assert!(witness.request("shop/web", "east").unwrap_err().contains("former-name"));
+    }
+    sleep(FORGET_AFTER + RETRY * 2).await;
+    assert_eq!(witness.intake.figures().fleets, 0);
+}
+
 #[test]
 fn a_removed_record_is_never_written_again() {
     let dir = tempfile::tempdir().unwrap();

@@ -191,6 +191,10 @@ impl Seat {
                 () = stop.cancelled() => return Outcome::Stopped,
                 joined = self.join(&mut unused) => joined,
             };
+            let trouble = joined.as_ref().err().map(String::as_str);
+            if self.intake.as_ref().is_some_and(|intake| intake.set_trouble(&self.fleet.callsign, trouble)) {
+                return Outcome::Gone;
+            }
             match joined {
                 Ok(running) => {
                     if let outcome @ (Outcome::Stopped | Outcome::Gone) = self.attend(running).await {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use flagship_k8s_api::{ConditionType, Settings};
+use flagship_k8s_api::{ConditionType, DEFAULT_PORT, Settings};
 use flagship_node::{Directive, MemberSnapshot, Snapshot, State};
 use flagship_types::{MemberName, Role};
 use jiff::Timestamp;
@@ -58,10 +58,7 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
             let message = format!("no other member is known; listening on {}", listening(settings));
             Condition::new(which, true, "Alone", message)
         }
-        (true, true) if settings.seeds.iter().all(answers_without_fleet) => {
-            let message = format!("no peer has fleet {} yet: {}", settings.callsign, names(&settings.seeds));
-            Condition::new(which, true, "Alone", message)
-        }
+        (true, true) if settings.seeds.iter().all(answers_without_fleet) => without_peers(settings),
         (true, true) => {
             let message = format!(
                 "nobody answers at {} ({}); it is dialled for ever{met}. Look at address, port and firewall: {check}",
@@ -71,6 +68,22 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
             Condition::new(which, false, "NoSeedAnswers", message)
         }
     }
+}
+
+/// All peers answer that they do not have the fleet. That is ordinary, unless they would have it on another port.
+fn without_peers(settings: &Settings) -> Condition {
+    let Settings { callsign, port, seeds, .. } = settings;
+    let is_default = i64::from(*port) == DEFAULT_PORT;
+    if is_default || seeds.iter().any(|seed| seed.port() == *port) {
+        let message = format!("no peer has fleet {callsign} yet: {}", names(seeds));
+        return Condition::new(ConditionType::Joined, true, "Alone", message);
+    }
+    let message = format!(
+        "no peer has fleet {callsign} at {}, and spec.port is {port}. Remove spec.port in every cluster, or set \
+         spec.serviceAddress and spec.fleet to addresses that lead to that port",
+        names(seeds)
+    );
+    Condition::new(ConditionType::Joined, false, "NoSeedAnswers", message)
 }
 
 /// A member that is away has announced that itself: nothing is wrong, and nobody decided anything about it.
@@ -169,4 +182,22 @@ pub(crate) fn followed(view: &View<'_>) -> Option<Condition> {
         Ok(places) => Condition::new(which, true, "Following", places),
         Err(astray) => Condition::new(which, false, astray.reason, astray.message),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_without_the_fleet_are_a_fault_only_if_they_are_dialled_on_another_port() {
+        let joined = |port, seed| {
+            let seeds = vec![flagship_types::PeerAddress::parse(seed, 9990).unwrap()];
+            without_peers(&Settings { port, seeds, ..crate::fixtures::settings() }).status
+        };
+        assert_eq!(
+            [joined(9990, "west"), joined(9990, "west:443"), joined(9991, "west:9991")],
+            [Some(true); 3]
+        );
+        assert_eq!(joined(9991, "west"), Some(false));
+    }
 }

@@ -47,8 +47,7 @@ impl Joined {
 
     fn inherited(object: &MultiCluster) -> Option<Self> {
         Self::noted(object).filter(|joined| {
-            Some(&joined.uid) != object.metadata.uid.as_ref()
-                && Some(&joined.callsign) == object.spec.callsign.as_ref()
+            Some(&joined.uid) != object.metadata.uid.as_ref() && joined.callsign == object.fleet()
         })
     }
 
@@ -67,7 +66,7 @@ impl Joined {
             dialled.iter().filter_map(|member| member.address.as_ref()).map(ToString::to_string).collect();
         addresses.sort();
         addresses.truncate(MAX_ADDRESSES);
-        Some(Self { uid: object.uid()?, callsign: object.spec.callsign.clone()?, alone, addresses })
+        Some(Self { uid: object.uid()?, callsign: object.fleet(), alone, addresses })
     }
 }
 

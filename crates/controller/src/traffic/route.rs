@@ -147,7 +147,7 @@ impl Route<'_> {
     }
 
     fn local_for(&self, leader: &str) -> Option<&str> {
-        self.follow.local.as_deref().filter(|_| leader == self.identity.name)
+        self.follow.local.as_deref().filter(|_| leader == self.identity.member.as_str())
     }
 
     fn to_pods(&self, ports: &[ServicePort], local: &str) -> (Vec<EndpointSlice>, Result<String, Astray>) {

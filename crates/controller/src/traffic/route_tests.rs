@@ -32,8 +32,9 @@ impl Site {
     async fn under(&mut self, leader: Option<&str>) -> String {
         self.fleet.leader = leader.map(Into::into);
         let member = MemberName::new("newyork").unwrap();
+        // With a cluster identity the object's name says nothing of the member's.
         let identity =
-            Identity { namespace: "default".into(), name: "newyork".into(), uid: "1".into(), member };
+            Identity { namespace: "default".into(), name: "sheffield".into(), uid: "1".into(), member };
         let service = from_value(json!({"spec": self.service})).unwrap();
         let Self { follow, fleet, found, .. } = self;
         let route = Route { follow, identity: &identity, fleet, service: Some(&service), found };

@@ -49,7 +49,7 @@ impl Preflight {
 
     /// The warning for a move that goes ahead now.
     pub(super) async fn jobs_cut_short(&self) -> Option<String> {
-        let member = &self.checks.owner.name;
+        let member = self.checks.node.snapshot().member.clone();
         match self.running_jobs().await {
             Ok(jobs) if jobs.is_empty() => None,
             Ok(jobs) => Some(format!("in {member}, the move cuts short {}", names(&jobs))),
@@ -74,7 +74,7 @@ impl Preflight {
                 "the failback waits up to {} for {running} in {}: run a switchover, or set {FAILBACK_JOB_WAIT_ANNOTATION} \
                  there, to move earlier",
                 format_duration(limit),
-                self.checks.owner.name
+                self.checks.node.snapshot().member
             )
         })
     }

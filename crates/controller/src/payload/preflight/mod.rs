@@ -68,14 +68,16 @@ impl Preflight {
     /// Both members have just planned their payloads, and so sent their digests.
     fn other_payload(&self, to: &MemberName) -> Option<String> {
         let differs = *self.checks.record.borrow().differences(&self.checks.node.snapshot()).get(to)?;
-        differs.then(|| format!("in {to}, the payload differs from that of {}", self.checks.owner.name))
+        differs.then(|| {
+            format!("in {to}, the payload differs from that of {}", self.checks.node.snapshot().member)
+        })
     }
 
     async fn check_leader(&self, reason: ResignReason, deadline: Instant) -> Result<Option<String>, String> {
         let verdict = timeout_at(deadline, Box::pin(self.checks.stop_verdict(&self.target()))).await;
         let verdict =
             verdict.unwrap_or_else(|_| self.checks.incomplete("its checks did not finish in time".into()));
-        judge(&self.checks.owner.name, verdict, reason)
+        judge(self.checks.node.snapshot().member.as_str(), verdict, reason)
     }
 
     async fn request(&self, to: &MemberName) -> Verdict {
