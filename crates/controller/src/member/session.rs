@@ -224,6 +224,7 @@ impl Session {
     /// Shows the newest picture.
     pub(crate) fn show(&mut self, member: Option<&Member>, generation: Option<i64>) {
         let Some(status) = &self.status else { return };
+        let object = self.object.borrow().clone();
         let fence = member.map(|member| member.fence.borrow().clone()).unwrap_or_default();
         let snapshot = member.map(|member| member.node.snapshot());
         if let Some(snapshot) = &snapshot {
@@ -234,7 +235,6 @@ impl Session {
         let progress = progress.unwrap_or_else(|| Progress::stored(&self.history.kept));
         let gates = member.map(|member| member.gates.borrow().clone()).unwrap_or_default();
         let traffic = member.and_then(|member| member.traffic.borrow().clone()).or_else(|| {
-            let object = self.object.borrow();
             let may_be_left = member.is_none() && object.status.as_ref().is_some_and(has_followed);
             (may_be_left || !object.spec.follow.is_empty()).then(|| Err(not_started()))
         });
@@ -244,7 +244,7 @@ impl Session {
             member: &self.identity.member,
             generation,
             other_fleets: self.context.api.member(&self.identity.owner()).others(),
-            promised_grace: (self.object.borrow().status.as_ref())
+            promised_grace: (object.status.as_ref())
                 .and_then(|status| parse_duration(status.vote.as_ref()?.stop_grace.as_deref()?).ok()),
             settings: member.map(|member| &member.settings),
             snapshot: snapshot.as_deref(),
@@ -263,7 +263,7 @@ impl Session {
             fence: &fence,
             traffic: &traffic,
             service: self.service.as_ref().and_then(ServiceWatch::trouble),
-            removal: finalizer::is_deleting(&self.object.borrow()),
+            removal: finalizer::is_deleting(&object),
             history: &self.history.kept.history,
             last_order: self.history.kept.last_order.as_ref(),
             leader_since,
@@ -274,7 +274,6 @@ impl Session {
         if let Some(member) = member {
             member.drain.confirm(&mut picture);
         }
-        let object = self.object.borrow().clone();
         let callsign = view.settings.map_or_else(|| object.fleet(), |settings| settings.callsign.to_string());
         self.observed.show(&callsign, &picture.conditions);
         status.show(picture);
@@ -372,5 +371,30 @@ impl Session {
             other => other?,
         };
         Ok(discovery::merge(status, found, term))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::self_stop::tests::{Server, bench};
+
+    /// A second `borrow` beside a first one deadlocks when the watch delivers a change between the two.
+    #[tokio::test]
+    async fn the_status_is_composed_while_the_object_keeps_changing() {
+        let mut session = bench(&Server::after_a_lead("Quorum")).await.session;
+        let objects = watch::Sender::new(session.object.borrow().clone());
+        session.object = objects.subscribe();
+        let (done, finished) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            while !objects.is_closed() {
+                objects.send_modify(|_| {});
+            }
+        });
+        std::thread::spawn(move || {
+            (0..5000).for_each(|_| session.show(None, None));
+            done.send(()).unwrap();
+        });
+        finished.recv_timeout(Duration::from_secs(60)).expect("no deadlock");
     }
 }
