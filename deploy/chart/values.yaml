@@ -60,4 +60,4 @@ resources:
     cpu: 50m
     memory: 64Mi
   limits:
-    memory: 256Mi
+    memory: 1Gi

@@ -50,7 +50,7 @@ fn manager() -> Template {
               cpu: 50m
               memory: 64Mi
             limits:
-              memory: 256Mi";
+              memory: 1Gi";
     let fleet = r#"              - secret:
                   name: {{ quote .secretName }}
                   optional: true

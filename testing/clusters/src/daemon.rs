@@ -191,7 +191,8 @@ impl Options {
             tls_dir: tls_dir.to_owned(),
             log_level: "info".to_owned(),
             args: Vec::new(),
-            env: BTreeMap::new(),
+            // As in the image.
+            env: [("MALLOC_ARENA_MAX".to_owned(), "1".to_owned())].into(),
         }
     }
 }
