@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use flagship_k8s_api::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
 use flagship_k8s_client::{LOGIN_TIMEOUT, log_in};
 use flagship_types::with_causes;
 use futures::StreamExt as _;
@@ -315,12 +315,20 @@ async fn cluster(
     })
 }
 
-/// For the tests of other modules.
-/// The object's name in its fleet. The context stands in for a cluster name that no daemon has written yet.
-pub(crate) fn member_name<'a>(object: &'a MultiCluster, context: &'a str) -> &'a str {
-    object.member_name().unwrap_or(context)
+/// A second MultiCluster for a fleet that its cluster has already joined. It is no member, and the payload is not its own.
+pub(crate) fn is_refused_copy(object: &MultiCluster) -> bool {
+    let stalled =
+        object.status.as_ref().and_then(|status| conditions::get(&status.conditions, ConditionType::Stalled));
+    object.uses_cluster_identity() && stalled.is_some_and(|stalled| stalled.reason == "CallsignTaken")
 }
 
+/// The object's name in its fleet. The context stands in for a cluster name that no daemon has written yet.
+pub(crate) fn member_name<'a>(object: &'a MultiCluster, context: &'a str) -> &'a str {
+    let name = if is_refused_copy(object) { object.metadata.name.as_deref() } else { object.member_name() };
+    name.unwrap_or(context)
+}
+
+/// For the tests of other modules.
 #[cfg(test)]
 pub(crate) mod testing {
     use super::*;

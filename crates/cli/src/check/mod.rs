@@ -20,7 +20,7 @@ use futures::future::join_all;
 
 use crate::args::{CheckArgs, CheckOutput};
 use crate::bounded::{REQUESTS, bounded};
-use crate::cluster::{Cluster, ClusterError, Member, connect, member_name};
+use crate::cluster::{Cluster, ClusterError, Member, connect, is_refused_copy, member_name};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::manifests;
@@ -76,9 +76,15 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
             Err(error) => findings.push(unreachable(&cluster.context, error)),
         }
     }
-    findings.extend(objects::check(&objects));
-    findings.extend(objects.iter().filter_map(tracking::check));
-    findings.extend(voters::check(&objects));
+    objects.sort_by(|one, other| one.fleet.cmp(&other.fleet));
+    let copies: Vec<_> = objects.extract_if(.., |one| is_refused_copy(&one.object)).collect();
+    let hints = Hints::new(&args.clusters);
+    findings.extend(by_fleet(&copies, &hints, |copies| {
+        copies.iter().flat_map(|copy| objects::state(copy, None)).collect()
+    }));
+    findings.extend(by_fleet(&objects, &hints, objects::check));
+    findings.extend(by_fleet(&objects, &hints, |fleet| fleet.iter().filter_map(tracking::check).collect()));
+    findings.extend(by_fleet(&objects, &hints, voters::check));
     // First, as it measures a round trip.
     findings.extend(measure_clocks(&reachable).await);
     let rights = reachable.iter().map(|cluster| {
@@ -92,9 +98,25 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
         Box::pin(preflight::check(&reachable, &objects, &args.service_account)),
     );
     findings.extend(links.into_iter().chain(rights.into_iter().flatten()).chain(preflights));
-    let hints = Hints::new(&args.clusters);
     findings.extend(failover::check(&objects, &hints));
     findings.into_iter().map(|finding| finding.completed(&hints)).collect()
+}
+
+/// Checks each fleet of these sorted objects. Members with cluster identities have the same names in all fleets, so their
+/// findings name the fleet, and so do suggested commands if there are several.
+fn by_fleet(objects: &[Located], hints: &Hints, check: impl Fn(&[Located]) -> Vec<Finding>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for members in objects.chunk_by(|one, other| one.fleet == other.fleet) {
+        let Some(Located { fleet, object, .. }) = members.first() else { continue };
+        let hints = hints.of_fleet((members.len() < objects.len()).then_some(fleet));
+        for mut finding in check(members) {
+            if object.uses_cluster_identity() && !finding.message.starts_with(&format!("{fleet}:")) {
+                finding.message = format!("{fleet}: {}", finding.message);
+            }
+            findings.push(finding.completed(&hints));
+        }
+    }
+    findings
 }
 
 fn unreachable(context: &str, error: ClusterError) -> Finding {
@@ -162,7 +184,7 @@ async fn certificates_and_links(
     let expected =
         |object: &Located| (could_ask || args.tls_dir.is_some()) && !without_secret.contains(&object.context);
     findings.extend(certificates::check(&materials, objects, expected, pki));
-    findings.extend(links::by_status(objects));
+    findings.extend(by_fleet(objects, &Hints::new(&args.clusters), links::by_status));
     findings.extend(links::by_dialling(objects, &materials).await);
     findings
 }

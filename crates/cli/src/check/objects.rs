@@ -125,7 +125,7 @@ fn patch(object: &Located, spec: &Value) -> String {
     format!("{} --type merge -p {patch}", object.command("patch"))
 }
 
-fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> {
+pub(super) fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> {
     let mut findings = match (&object.object.status, silence) {
         (None, _) => {
             let message = format!("{}: no daemon has written a status", object.name);

@@ -137,4 +137,12 @@ fn a_peer_without_a_scoped_fleet_is_no_fault_and_a_full_witness_is_shown() {
     scene.snapshot.as_mut().unwrap().members.push(peer("sheffield", State::Alive));
     dials(&mut scene, ConnectFailure::Rejected(CloseCode::Full), Some(RefusalReason::Code(CloseCode::Full)));
     assert_eq!(scene.says(Joined).2, "linked to sheffield; no link to york:1: so it went");
+    let joining = scene.snapshot.as_mut().unwrap();
+    (joining.role, joining.leader) = (Role::Joining, None);
+    joining.waiting_for = Some(Waiting::VoterRecords(vec!["witness".parse().unwrap()]));
+    let ready = scene.says(Ready).2;
+    assert!(
+        ready.ends_with("refuses this fleet; no link to york:1: so it went") && !ready.contains("admit"),
+        "{ready}"
+    );
 }

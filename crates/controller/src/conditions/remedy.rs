@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::api::commands::word;
 use crate::api::status_writer::Condition;
+use crate::conditions::obstacle::refused_by_witness;
 use crate::conditions::view::View;
 use crate::payload::progress::Activity;
 
@@ -41,6 +42,9 @@ pub(crate) fn append(view: &View<'_>, condition: &mut Condition) {
 
 fn election(view: &View<'_>, snapshot: &Snapshot) -> Option<String> {
     let patch = |spec| view.commands.patch(&spec);
+    if let Some(refused) = view.settings.and_then(|settings| refused_by_witness(view, settings)) {
+        return Some(format!("The witness refuses this fleet{refused}"));
+    }
     match snapshot.waiting_for.as_ref()? {
         Waiting::VoterRecords(_) => Some(format!(
             "If they are lost for good: flagship fleet admit {} --reason 'voters lost'",

@@ -93,6 +93,10 @@ fn applications_are_added_without_a_certificate_or_a_restart() {
 
         apply(newyork, ("default", "twin"), "./web").await?;
         status(newyork, ("default", "twin"), |status| has_reason(status, "CallsignTaken")).await?;
+        let user = User::new(world).await?;
+        let said = user.types("flagship status -A; flagship check -A; true").await?;
+        ensure!(said.contains("default/web: twin: CallsignTaken"), "{said}");
+        ensure!(!["TWICE", "unmanaged", "never heard"].iter().any(|alarm| said.contains(alarm)), "{said}");
         apply(newyork, MORE, "./more").await?;
         status(newyork, MORE, |status| status.to_string().contains("limit of 3 fleets")).await?;
 

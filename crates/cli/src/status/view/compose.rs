@@ -13,6 +13,7 @@ use super::{
     Answer, ConditionView, FleetView, HistoryView, LeaderView, LedLastView, MemberView, PauseView,
     PayloadView, SeenView, StatusView, UnreachableView,
 };
+use crate::cluster::{is_refused_copy, member_name};
 use crate::hints::{as_text, quoted};
 use crate::liveness::{
     Renewal, Silence, Witness, age, explain, forgot, left_behind, next, says_it_leads, silence, staleness,
@@ -68,14 +69,17 @@ impl StatusView {
                 Ok(objects) if objects.is_empty() => empty.push(answer.context.clone()),
                 Ok(objects) => {
                     for (object, renewal) in objects {
-                        let name = crate::cluster::member_name(object, &answer.context).to_owned();
+                        let name = member_name(object, &answer.context).to_owned();
                         fleets.entry(object.fleet()).or_default().push(Found {
                             context: &answer.context,
                             kubectl: &answer.kubectl,
                             name,
                             object,
                             renewal: *renewal,
-                            workloads: answer.workloads.get(&workloads::key(object)),
+                            workloads: answer
+                                .workloads
+                                .get(&workloads::key(object))
+                                .filter(|_| !is_refused_copy(object)),
                             silence: None,
                             forgotten: false,
                         });
