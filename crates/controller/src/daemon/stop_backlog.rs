@@ -17,7 +17,7 @@ const PER_REQUEST: Duration = Duration::from_millis(8);
 /// Voters store each change, so one more payload should seldom make one.
 const STEP_SECONDS: u64 = 4;
 
-/// A peak counts for one to two times this long. That bridges a takeover by the other replica, whose members count anew, and
+/// A peak counts for one to two times this long. That bridges a takeover by the other replica, whose members are counted again, and
 /// keeps an autoscaler from changing what the voters store all the time.
 const PEAK_LASTS: Duration = Duration::from_secs(60);
 

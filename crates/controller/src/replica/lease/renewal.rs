@@ -99,7 +99,7 @@ impl ReplicaLease {
             return Renewal::Unknown;
         }
         // A lease that is free by now was somebody else's in between: what that process did for the member, a vote for
-        // instance, is not known here. One that is not there was deleted by hand, and is made anew: whoever takes it
+        // instance, is not known here. One that is not there was deleted by hand, and is recreated: whoever takes it
         // before is seen.
         let is_free = self.seen.is_some() && self.holder_seen().is_empty();
         let is_held = self.seen.is_none()
