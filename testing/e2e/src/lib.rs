@@ -2,6 +2,7 @@
 //! user sees. The tests say what must happen; nothing here decides that.
 
 pub mod auditor;
+pub mod cli;
 mod cut;
 mod edit;
 mod http;

@@ -4,14 +4,10 @@
 mod commands;
 mod cuts;
 mod data;
-mod destination;
 mod failover;
 mod fence;
 mod health;
 mod lifecycle;
 mod operator;
-mod preflight;
 mod quorum;
-mod readiness;
-mod restore;
 mod self_stop;

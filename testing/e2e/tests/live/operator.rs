@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
+use flagship_e2e::cli::{flagship, refused};
 use flagship_e2e::{Expect, World, e2e};
 use serde_json::{Value, json};
 
@@ -10,31 +11,6 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
-}
-
-/// Runs a verb on both clusters, and shows what it says.
-pub(crate) fn flagship(world: &World, args: &[&str]) -> Result<String> {
-    let kubeconfig = world.kubeconfig().display().to_string();
-    let clusters = ["--kubeconfig", &kubeconfig, "--context", "newyork", "--context", "sheffield"];
-    eprintln!("$ flagship {}", args.join(" "));
-    let said = world.fleet.flagship.run(&[args, &clusters[..]].concat());
-    match &said {
-        Ok(said) => eprintln!("{said}"),
-        Err(error) => eprintln!("{error:#}"),
-    }
-    said
-}
-
-/// A verb that has to be refused with this.
-pub(crate) fn refused(world: &World, args: &[&str], because: &str) -> Result<()> {
-    match flagship(world, args) {
-        Ok(said) => bail!("{args:?} was not refused: {said}"),
-        Err(error) => {
-            let said = format!("{error:#}");
-            ensure!(said.contains(because), "{because:?} is not in: {said}");
-            Ok(())
-        }
-    }
 }
 
 fn term(world: &World, member: &str) -> Result<i64> {

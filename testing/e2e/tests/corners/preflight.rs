@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clusters::cluster::Signal;
 use clusters::fleet::Member;
+use flagship_e2e::cli::{flagship, refused};
 use flagship_e2e::{World, e2e};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
-
-use crate::operator::{flagship, refused};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
