@@ -270,12 +270,8 @@ impl StatusWriter {
 
     async fn run(mut self, mut queue: mpsc::Receiver<Request>, mut pictures: watch::Receiver<Picture>) {
         let (mut due, caller): (Option<Instant>, _) = (None, self.caller.clone());
+        let mut is_queued = false;
         loop {
-            // The picture waits for its turn here, where a vote can overtake it. Meanwhile newer pictures replace it.
-            let turn = async move |caller: &Caller| {
-                sleep_until(due).await;
-                caller.seat(Urgency::Status).await
-            };
             tokio::select! {
                 biased;
                 request = queue.recv() => match request {
@@ -288,7 +284,14 @@ impl StatusWriter {
                     }
                     due = Some(Instant::now() + DEBOUNCE);
                 }
-                _seat = turn(&caller) => {
+                () = sleep_until(due), if !is_queued => {
+                    // Turns are rationed, so a picture that only has newer timestamps takes none.
+                    is_queued = self.would_write(&pictures.borrow_and_update());
+                    due = due.filter(|_| is_queued);
+                }
+                // The picture waits for its turn here, where a vote can overtake it. Meanwhile newer pictures replace it.
+                _seat = caller.seat(Urgency::Status), if is_queued => {
+                    is_queued = false;
                     due = self.show(&mut pictures).await.err().map(|error| Instant::now() + pause_after(&error));
                 }
             }
@@ -348,6 +351,11 @@ impl StatusWriter {
         self.recall.learnt(memory::of(&self.server));
         let epoch = Epoch(self.server.epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or(wall_ms));
         Ok(Start { epoch, status: self.server.clone() })
+    }
+
+    fn would_write(&self, picture: &Picture) -> bool {
+        self.version.is_none()
+            || !compose(&self.remembered(), picture, Timestamp::now()).same_but_times(&self.server)
     }
 
     async fn show(&mut self, pictures: &mut watch::Receiver<Picture>) -> Result<(), WriteError> {

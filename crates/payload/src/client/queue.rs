@@ -13,6 +13,12 @@ use tokio::time::{Instant, timeout};
 const RECHECK: Duration = Duration::from_millis(125);
 /// After this time, status writes and trials compete as equals with applies, so a long burst cannot starve them.
 const PROMOTED_AFTER: Duration = Duration::from_secs(5);
+/// Status writes and Events start at most this often, and more seldom while something more urgent waits. A lost link makes
+/// every fleet write at once, and a status costs the API server more than most objects of a payload.
+const STATUS_EVERY: Duration = Duration::from_millis(50);
+const STATUS_EVERY_IN_BURST: Duration = Duration::from_millis(250);
+/// How far they may be ahead of that pace.
+const STATUS_CREDIT: Duration = Duration::from_secs(2);
 /// The API server's pace is the median time of this many reads, of those that were answered within [`READS_COUNT_FOR`].
 const READS: usize = 15;
 const READS_COUNT_FOR: Duration = Duration::from_secs(5);
@@ -81,6 +87,8 @@ pub(crate) struct Queue(Arc<Mutex<State>>);
 struct State {
     tickets: u64,
     called_at: Option<Instant>,
+    /// When the status writes and Events so far would have started, one by one at their pace.
+    status_paid_at: Option<Instant>,
     waiting: BTreeMap<u64, Waiter>,
     /// By ticket: whose it is, what for, and since when.
     seated: BTreeMap<u64, (Arc<str>, Urgency, Instant)>,
@@ -173,17 +181,26 @@ impl State {
             let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
             self.seated.values().for_each(|(member, ..)| *taken.entry(member).or_default() += 1);
             let votes = self.seated.values().filter(|(_, urgency, _)| *urgency == Urgency::Vote).count();
-            let ranks = self.waiting.iter().filter_map(|(ticket, waiter)| {
-                let floor =
-                    if now - waiter.since >= PROMOTED_AFTER { Urgency::Apply } else { Urgency::Trial };
-                let urgency = waiter.urgency.max(floor);
-                urgency.has_room(self.seated.len(), votes, !patience.is_zero()).then(|| {
-                    let priority = if urgency > Urgency::Apply { 0 } else { waiter.priority };
-                    (urgency, priority, Reverse(taken.get(&*waiter.member).copied()), Reverse(*ticket))
-                })
-            });
+            let paid_at = self.status_paid_at.map_or(now, |at| at.max(now));
+            let is_paced =
+                |waiter: &Waiter| waiter.urgency == Urgency::Status && paid_at >= now + STATUS_CREDIT;
+            let ranks =
+                self.waiting.iter().filter(|(_, waiter)| !is_paced(waiter)).filter_map(|(ticket, waiter)| {
+                    let floor =
+                        if now - waiter.since >= PROMOTED_AFTER { Urgency::Apply } else { Urgency::Trial };
+                    let urgency = waiter.urgency.max(floor);
+                    urgency.has_room(self.seated.len(), votes, !patience.is_zero()).then(|| {
+                        let priority = if urgency > Urgency::Apply { 0 } else { waiter.priority };
+                        (urgency, priority, Reverse(taken.get(&*waiter.member).copied()), Reverse(*ticket))
+                    })
+                });
             let next = ranks.max().and_then(|(.., Reverse(ticket))| self.waiting.remove_entry(&ticket));
             let Some((ticket, waiter)) = next else { return };
+            if waiter.urgency == Urgency::Status {
+                let is_burst = self.waiting.values().any(|other| other.urgency > Urgency::Status);
+                self.status_paid_at =
+                    Some(paid_at + if is_burst { STATUS_EVERY_IN_BURST } else { STATUS_EVERY });
+            }
             self.seated.insert(ticket, (waiter.member, waiter.urgency, now));
             waiter.called.notify_one();
         }
@@ -272,6 +289,22 @@ mod tests {
         let queue = Queue::default();
         let took = in_a_burst(&queue, 200, work(&queue, "a", 0, Urgency::Status, 1, FAST)).await;
         assert!(took >= PROMOTED_AFTER && took <= PROMOTED_AFTER + FAST * 3, "{took:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_statuses_of_many_fleets_are_spread_out_and_those_of_a_few_are_not() {
+        let (second, queue) = (Duration::from_secs(1), Queue::default());
+        let statuses = async |writes| work(&queue, "a", 0, Urgency::Status, writes, FAST).await;
+        assert_eq!(statuses(32).await, FAST * 2);
+        sleep(STATUS_CREDIT).await;
+        let (took, trial) = tokio::join!(statuses(240), async {
+            sleep(second).await;
+            work(&queue, "b", 0, Urgency::Trial, 16, FAST).await
+        });
+        assert!(took > second * 9 && took < second * 11 && trial <= FAST * 2, "{took:?}, {trial:?}");
+        sleep(STATUS_CREDIT).await;
+        let took = in_a_burst(&queue, 400, statuses(48)).await;
+        assert!(took > PROMOTED_AFTER + second * 9, "{took:?}");
     }
 
     #[tokio::test(start_paused = true)]
