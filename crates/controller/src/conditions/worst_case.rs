@@ -8,6 +8,7 @@ use flagship_types::quorum::{has_majority, successor_wait};
 use flagship_types::{FleetConfig, MemberName, Mode, Role};
 
 use crate::daemon::context::AWAY_GRACE;
+use crate::daemon::stop_backlog::whole_seconds;
 
 /// The most that a beat may be late before it counts as missing.
 const SLACK_CAP: Duration = Duration::from_secs(2);
@@ -82,13 +83,12 @@ fn crash(circumstances: Circumstances, config: &FleetConfig) -> Duration {
 /// power of two, so one more fleet seldom rewrites the status of all.
 fn queueing((fleets, objects): (usize, usize)) -> Duration {
     let time = PER_OBJECT * u32::try_from(objects + fleets * OBJECTS_PER_ELECTION).unwrap_or(u32::MAX);
-    let seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
-    Duration::from_secs(if fleets == 0 { 0 } else { seconds.next_power_of_two() })
+    Duration::from_secs(if fleets == 0 { 0 } else { whole_seconds(time).next_power_of_two() })
 }
 
 /// Rounded up.
 fn seconds(time: Duration) -> i64 {
-    i64::try_from(time.as_millis().div_ceil(1000)).unwrap_or(i64::MAX)
+    i64::try_from(whole_seconds(time)).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use flagship_types::{MemberName, OnShutdown};
 use kube::runtime::events::Recorder;
 use kube::{Client, ResourceExt};
 use tokio::sync::watch;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::daemon::callsigns::Callsigns;
@@ -58,8 +59,18 @@ pub(crate) struct Context {
     pub stop_schedule: StopSchedule,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,
+    pub started: Instant,
     /// The daemon ends.
     pub shutdown: CancellationToken,
+}
+
+impl Context {
+    /// Ticks at once, and then in step with those of all other members: waking the process costs more than their work.
+    pub(crate) fn ticks(&self, period: Duration) -> Interval {
+        let mut ticks = interval_at(self.started, period);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        ticks
+    }
 }
 
 /// Which object.

@@ -86,7 +86,7 @@ impl StopBacklog {
         let [current, before] = self.requests().peaks;
         let time = PER_REQUEST.saturating_mul(u32::try_from(current.max(before)).unwrap_or(u32::MAX));
         let late = time.saturating_sub(pods_time(stop_grace) / 2);
-        let seconds = late.as_secs() + u64::from(late.subsec_nanos() > 0);
+        let seconds = whole_seconds(late);
         // The shortest stop grace leaves the deletes no time at all, and one small payload needs none to speak of.
         Duration::from_secs(if time < Duration::from_secs(1) {
             0
@@ -94,6 +94,11 @@ impl StopBacklog {
             seconds.next_multiple_of(STEP_SECONDS)
         })
     }
+}
+
+/// Rounded up.
+pub(crate) fn whole_seconds(time: Duration) -> u64 {
+    time.as_secs().saturating_add(u64::from(time.subsec_nanos() > 0))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use flagship_node::{Command, Diagnosis, Directive, ElectionInput, ResignReason, 
 use flagship_types::{Health, OnShutdown, Role, Term};
 use futures::future::OptionFuture;
 use tokio::task::JoinError as TaskError;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -148,8 +148,7 @@ impl Session {
 
     async fn reconcile_with(&mut self, member: &mut Member, mut noted: Noted) -> Outcome {
         let (mut changed, mut directive) = (member.node.changed(), member.node.directive());
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = self.context.ticks(TICK);
         // What changed while it joined.
         self.object.mark_changed();
         directive.mark_changed();

@@ -72,7 +72,7 @@ async fn look(
             tell(&out, Gates::Unknown);
         }
         let closed = cluster.look_at_gates(&gates, &owner.namespace, discovery::reach(&context)).await;
-        looked_at = Some(gates);
+        let has_gates = !looked_at.insert(gates).is_empty();
         let pause = match closed {
             Ok(closed) => {
                 let now = match closed.as_slice() {
@@ -80,7 +80,7 @@ async fn look(
                     closed => Gates::Closed(closed.iter().map(ToString::to_string).collect()),
                 };
                 tell(&out, now);
-                LOOK
+                if has_gates { LOOK } else { Duration::MAX }
             }
             Err(error) => {
                 // An API server that does not answer makes the member unfit in any case.

@@ -12,7 +12,7 @@ use flagship_types::quorum::pods_time;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, Interval};
 use tracing::debug;
 
 use crate::api::request::{Caller, Verb};
@@ -166,19 +166,19 @@ pub(crate) async fn announce_backlog(
     stops: Arc<StopBacklog>,
     node: NodeHandle,
     progress: watch::Sender<Progress>,
+    mut ticks: Interval,
 ) {
-    let mut told = Duration::ZERO;
     loop {
+        ticks.tick().await;
         let (snapshot, has_payload) = (node.snapshot(), !progress.borrow().inventory.is_empty());
         let backlog = match snapshot.quorum && has_payload {
             true => stops.beyond(snapshot.config.stop_grace),
             false => Duration::ZERO,
         };
-        if std::mem::replace(&mut told, backlog) != backlog {
+        if progress.borrow().stop_backlog != backlog {
             node.tell(Command::Election(ElectionInput::StopBacklog(backlog))).await;
             amend(&progress, |progress| progress.stop_backlog = backlog);
         }
-        tokio::time::sleep(SOON).await;
     }
 }
 

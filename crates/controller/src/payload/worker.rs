@@ -21,7 +21,7 @@ use crate::payload::progress::{Activity, Progress, Target};
 use crate::payload::promote::Run;
 use crate::payload::serving::monitor;
 use crate::payload::step::{Next, Steps};
-use crate::payload::stops::{Trials, announce_backlog, try_to_stop};
+use crate::payload::stops::{SOON, Trials, announce_backlog, try_to_stop};
 use crate::payload::upkeep::Upkeep;
 use crate::payload::warmth::keep_warm;
 use crate::payload::working_state;
@@ -70,6 +70,7 @@ impl PayloadWorker {
             StopBacklog::of(&steps.context, &steps.cluster, &steps.owner),
             steps.node.clone(),
             steps.progress.clone(),
+            steps.context.ticks(SOON),
         );
         let (context, namespace) = (Arc::clone(&steps.context), steps.owner.namespace.clone());
         let keys = look_after_keys(

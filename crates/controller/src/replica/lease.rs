@@ -115,6 +115,8 @@ pub(crate) struct ReplicaLease {
     pub(super) replicas: Option<Arc<Replicas>>,
     /// For a replica lease that may name this process's Lease: the name of the member's standby Lease.
     delegates: Option<String>,
+    /// No replica has served the member yet.
+    is_new: bool,
     /// The process Lease stands for it now.
     is_following: Arc<AtomicBool>,
 }
@@ -142,6 +144,7 @@ impl ReplicaLease {
             unable,
             replicas: None,
             delegates: None,
+            is_new: false,
             is_following: Arc::default(),
         }
     }
@@ -172,8 +175,8 @@ impl ReplicaLease {
     }
 
     /// Lets this process's Lease stand for it, unless an older replica holds the standby Lease of this name.
-    pub(crate) fn delegating(self, standby_lease: String) -> Self {
-        Self { delegates: Some(standby_lease), ..self }
+    pub(crate) fn delegating(self, standby_lease: String, is_new: bool) -> Self {
+        Self { delegates: Some(standby_lease), is_new, ..self }
     }
 
     /// Held by a process on this node.
@@ -288,8 +291,10 @@ impl ReplicaLease {
         let unchanged = if self.is_worth_more() { Duration::MAX } else { unchanged_since.elapsed() };
         match decide(spec, &self.holder, unchanged) {
             Decision::Wait(wait) => Some(wait),
-            Decision::Take if self.holder_seen().is_empty() && self.defers(unchanged) => Some(RENEWAL / 2),
-            Decision::Take => self.take(unchanged_since).await,
+            Decision::Take => match self.deferral(unchanged) {
+                None => self.take(unchanged_since).await,
+                wait => wait,
+            },
         }
     }
 

@@ -116,9 +116,13 @@ impl Replicas {
         *self.acting.borrow()
     }
 
-    /// Whether another replica acts for some member.
-    pub(super) fn waits(&self) -> bool {
-        !self.claims.borrow().waits.is_empty()
+    /// For how many members another replica acts.
+    pub(super) fn waiting(&self) -> usize {
+        self.claims.borrow().waits.len()
+    }
+
+    pub(super) fn members(&self) -> usize {
+        self.acting() + self.waiting()
     }
 
     /// Counts a member as served by this process until the result is dropped.

@@ -94,6 +94,7 @@ impl Controller {
             shares: Shares::default(),
             stop_backlog: Arc::default(),
             stop_schedule: StopSchedule::default(),
+            started: tokio::time::Instant::now(),
             shutdown,
         });
         let shared = Shared { replicas: Replicas::of(&context), ..Shared::default() };

@@ -2,10 +2,13 @@
 //! member while it holds that, and releases it.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiCluster, conditions, lease_name, second_lease_name};
+use flagship_k8s_api::{
+    ConditionType, MultiCluster, MultiClusterStatus, conditions, lease_name, second_lease_name,
+};
 use futures::future::OptionFuture;
 use kube::{Api, Resource, ResourceExt};
 use tokio::sync::watch;
@@ -88,7 +91,8 @@ impl Worker {
         let recall = Recall::default();
         loop {
             let standby_name = second_lease_name(&self.identity.namespace, &self.identity.name);
-            let mut lease = self.lease(&caller).delegating(standby_name);
+            let is_new = self.object.borrow().status.is_none();
+            let mut lease = self.lease(&caller).delegating(standby_name, is_new);
             let waiting = tokio::select! {
                 biased;
                 () = self.gone_for_good(&caller) => return standby_lease::forget(self.standby_lease(&caller)).await,
@@ -235,7 +239,7 @@ impl Worker {
             () = until(&mut object, |object| pivot::is_moved_away(object)) => recall.outlive_object(),
             () = self.gone.cancelled() => session.cancel(),
         }
-        std::future::pending().await
+        pending().await
     }
 
     /// Notes what other replicas write while this one waits: after a restore it would believe what they had written before.
@@ -246,7 +250,7 @@ impl Worker {
                 recall.saw(status);
             }
             if object.changed().await.is_err() {
-                std::future::pending::<()>().await;
+                pending::<()>().await;
             }
         }
     }
@@ -295,7 +299,7 @@ impl Worker {
             // A replica that finds the lease free acts itself in a moment, and need not answer before.
             until(&mut elsewhere, Option::is_some).await;
             self.answer(&mut waiting).await;
-            std::future::pending::<()>().await;
+            pending::<()>().await;
         };
         tokio::select! {
             () = lease.acquire() => {}
@@ -314,22 +318,42 @@ impl Worker {
     /// Lets this replica answer a load balancer that asks who leads. The status is good while the API server works and
     /// its writer has the replica lease: if that replica stopped renewing it, this one would take over.
     async fn overhear(&self, mut elsewhere: watch::Receiver<Option<Holder>>, caller: &Caller) -> Infallible {
+        let (mut watched, mut ticks) = (self.object.clone(), self.context.ticks(OVERHEAR));
         loop {
-            until(&mut elsewhere, Option::is_some).await;
-            let holder = elsewhere.borrow().as_ref().map(|holder| holder.name.clone());
-            let object = self.object.borrow().clone();
-            if let Some(status) = object.status.as_ref().filter(|status| status.holder == holder)
-                && conditions::get(&status.conditions, ConditionType::Stalled)
-                    .is_none_or(|one| one.reason != "NameInUse")
-                && caller.reachability() == Reachability::Up
-                && let Some(callsign) = &status.callsign
-                && self.context.callsigns.refusal(&object, callsign).await.is_none()
-            {
+            let (object, claims_changed) =
+                (watched.borrow_and_update().clone(), self.context.callsigns.changed());
+            let repeat = async {
+                let Some(status) = self.status_in_fleet(&object).await else { return pending().await };
                 let cluster = status.member.as_ref().and_then(|name| name.parse().ok());
-                self.context.observer.overheard(cluster.as_ref().unwrap_or(&self.identity.member), status);
+                loop {
+                    until(&mut elsewhere, |holder| {
+                        holder.as_ref().is_some_and(|holder| status.holder.as_ref() == Some(&holder.name))
+                    })
+                    .await;
+                    if caller.reachability() == Reachability::Up {
+                        self.context
+                            .observer
+                            .overheard(cluster.as_ref().unwrap_or(&self.identity.member), status);
+                    }
+                    ticks.tick().await;
+                }
+            };
+            tokio::select! {
+                biased;
+                Ok(()) = watched.changed() => {}
+                () = claims_changed => {}
+                never = repeat => return never,
             }
-            tokio::time::sleep(OVERHEAR).await;
         }
+    }
+
+    /// The status, unless it is that of an object which may not speak for its fleet.
+    async fn status_in_fleet<'a>(&self, object: &'a MultiCluster) -> Option<&'a MultiClusterStatus> {
+        let status = object.status.as_ref()?;
+        let stalled = conditions::get(&status.conditions, ConditionType::Stalled);
+        let is_refused = stalled.is_some_and(|stalled| stalled.reason == "NameInUse")
+            || self.context.callsigns.refusal(object, status.callsign.as_ref()?).await.is_some();
+        (!is_refused).then_some(status)
     }
 
     /// Answers where the settings in force would have the member listen; returns when the object is gone.

@@ -37,6 +37,9 @@ impl Cluster {
         home: &str,
         reach: Reach,
     ) -> Result<Vec<ClosedGate>, ApiError> {
+        if gates.is_empty() {
+            return Ok(Vec::new());
+        }
         let catalog = self.catalog_for(gates).await?;
         let catalog = catalog.as_ref();
         let looks: Vec<_> = gates

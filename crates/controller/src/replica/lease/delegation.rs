@@ -20,6 +20,8 @@ const FEW_MEMBERS: usize = 8;
 const SIGN_OF_LIFE: Duration = Duration::from_millis(1500);
 /// How long a free member is left to the preferred replica. Well within what a replica that ends waits for relief.
 const COURTESY: Duration = Duration::from_secs(2);
+/// The same for a new member, which has no payload to lose. A hundred new ones at once keep the preferred replica busy.
+const NEW_MEMBER_COURTESY: Duration = Duration::from_secs(10);
 
 impl ReplicaLease {
     /// The process Lease that the next write should name.
@@ -56,7 +58,7 @@ impl ReplicaLease {
             tell(&self.confirmed, own.confirmed);
             tokio::select! {
                 Ok(()) = directory.changed() => {}
-                () = sleep_until(rewrite_at), if replicas.acting() <= FEW_MEMBERS => break,
+                () = sleep_until(rewrite_at), if replicas.members() <= FEW_MEMBERS => break,
                 else => break,
             }
         }
@@ -104,15 +106,17 @@ impl ReplicaLease {
         }
     }
 
-    /// Whether to leave the Lease, which has been free for this long, to another replica for now.
-    pub(super) fn defers(&self, free_for: Duration) -> bool {
-        let Some((replicas, standby_lease)) = self.replicas.as_ref().zip(self.delegates.as_ref()) else {
-            return false;
-        };
+    /// When to look again, if the Lease, unchanged for this long, is free and left to another replica for now.
+    pub(super) fn deferral(&self, free_for: Duration) -> Option<Duration> {
+        let (replicas, standby_lease) = self.replicas.as_ref().zip(self.delegates.as_ref())?;
         let (was_held, acts) = (self.elsewhere.borrow().is_some(), replicas.acting() > 0);
-        // The replica that has the first member may not have a process Lease yet. A new member has no payload to lose.
-        let joins_others = self.seen.is_none() && !was_held && !acts && replicas.waits();
-        free_for < COURTESY
-            && (joins_others || replicas.directory.borrow().prefers_another(standby_lease, was_held, acts))
+        let is_untouched = self.seen.is_none() && !was_held;
+        // The replica that has the first member may not have a process Lease yet.
+        let joins_others = is_untouched && !acts && replicas.waiting() > 0;
+        let courtesy = if is_untouched && self.is_new { NEW_MEMBER_COURTESY } else { COURTESY };
+        let defers = self.holder_seen().is_empty()
+            && free_for < courtesy
+            && (joins_others || replicas.directory.borrow().prefers_another(standby_lease, was_held, acts));
+        defers.then_some(if free_for < COURTESY { RENEWAL / 2 } else { COURTESY })
     }
 }
