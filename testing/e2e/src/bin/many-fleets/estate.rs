@@ -12,14 +12,17 @@ use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 use tokio::process::Command;
+use tokio::time::sleep;
 
 use crate::Arguments;
 use crate::history::History;
+use crate::usage::Usage;
 
 /// The better rank of `testing/manifests`, and the other.
 pub(crate) const LEADER: &str = "sheffield";
 pub(crate) const STANDBY: &str = "newyork";
 const SETTLE: Duration = Duration::from_secs(240);
+const QUIET: Duration = Duration::from_secs(5);
 
 pub(crate) struct Estate {
     pub fleet: Fleet,
@@ -38,6 +41,9 @@ impl Estate {
         let mut layout = Layout::from(two_members()?);
         for plan in &mut layout.plans {
             plan.replicas = 2;
+            // The leader founds each fleet, so the standby has never run the payload.
+            let founds = plan.name() == LEADER;
+            plan.set("ready", json!(founds));
         }
         if quorum {
             layout = Layout { witness: Some(WitnessPlan::new()), ..layout }.in_quorum();
@@ -116,8 +122,17 @@ impl Estate {
                 unsettled.len(),
                 ready(first)
             );
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            sleep(Duration::from_secs(2)).await;
         }
+    }
+
+    /// Waits until the statuses and Events that were queued are written.
+    pub(crate) async fn until_quiet(&self, cluster: &str) -> Result<()> {
+        let (began, member) = (Instant::now(), self.fleet.member(cluster)?);
+        while Usage::during(&[member], sleep(QUIET)).await?.0.iter().any(Usage::is_writing) {
+            ensure!(began.elapsed() < SETTLE, "{cluster} does not stop writing");
+        }
+        Ok(())
     }
 
     /// The shortest worst case that a standby announces, in seconds.

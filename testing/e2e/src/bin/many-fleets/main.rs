@@ -26,6 +26,7 @@ use crate::usage::Usage;
 const MIN_READY: Duration = Duration::from_secs(10);
 /// Longer than a lost lease needs to show as a deleted pod.
 const AFTERMATH: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Runs fleets with payloads of 4 objects in two clusters, each with two replicas of the daemon. FLAGSHIP_BIN names the
@@ -39,12 +40,18 @@ struct Arguments {
     /// Mode Quorum, with a witness
     #[arg(long)]
     quorum: bool,
-    /// One identity per cluster instead of certificates per fleet. At the end one more fleet is added, without a restart
+    /// One identity per cluster instead of certificates per fleet
     #[arg(long, conflicts_with = "other_build")]
     cluster_identities: bool,
+    /// At the end the lost site returns and takes all leads back, and one more fleet is added without a restart
+    #[arg(long, requires = "cluster_identities")]
+    fail_back: bool,
     /// Seconds that are measured at rest
     #[arg(long, default_value_t = 180)]
     rest: u64,
+    /// Also list the most frequent requests, at rest and during the failover
+    #[arg(long)]
+    breakdown: bool,
     /// Another build of the daemon: the rolling update goes to it, and back
     #[arg(long, value_name = "FILE")]
     other_build: Option<PathBuf>,
@@ -76,13 +83,15 @@ async fn measure(arguments: &Arguments, estate: &Estate) -> Result<usize> {
         arguments.fleets,
         if arguments.quorum { "Quorum" } else { "Availability" }
     );
-    let idle = Usage::during(estate, Duration::from_secs(10)).await?;
+    let both = [estate.fleet.member(STANDBY)?, estate.fleet.member(LEADER)?];
+    let (idle, ()) = Usage::during(&both, sleep(Duration::from_secs(10))).await?;
     estate.apply().await?;
     estate.settle().await?;
-    sleep(MIN_READY).await;
+    estate.until_quiet(LEADER).await?;
 
     let mut harm = undisturbed(estate, "at rest", async {
-        let usage = Usage::during(estate, Duration::from_secs(arguments.rest)).await?;
+        let (usage, ()) = Usage::during(&both, sleep(Duration::from_secs(arguments.rest))).await?;
+        list_requests(&usage, arguments);
         usage.iter().zip(&idle).for_each(|(usage, idle)| println!("{}", usage.above(idle)));
         Ok(())
     })
@@ -103,16 +112,38 @@ async fn measure(arguments: &Arguments, estate: &Estate) -> Result<usize> {
         harm += undisturbed(estate, "rolling update", roll_out(estate, build)).await?;
     }
     harm += lose_leader(estate, arguments).await?;
-    if arguments.cluster_identities {
+    if arguments.fail_back {
+        fail_back(estate).await?;
         add_fleet(estate, arguments.fleets + 1).await?;
     }
     Ok(harm)
 }
 
-/// Ends the cut, and fails unless one more fleet starts in the processes that run.
-async fn add_fleet(estate: &Estate, number: usize) -> Result<()> {
-    estate.fleet.heal().await?;
+fn list_requests(usage: &[Usage], arguments: &Arguments) {
+    if arguments.breakdown {
+        usage.iter().for_each(|usage| println!("{}", usage.breakdown()));
+    }
+}
+
+async fn fail_back(estate: &Estate) -> Result<()> {
+    let began = estate.fleet.heal().await?;
+    estate.fleet.member(LEADER)?.start_again().await?;
     estate.settle().await?;
+    let (gone, created) = (
+        estate.history.first(began, STANDBY, Change::PodDeleted),
+        estate.history.first(began, LEADER, Change::DeploymentCreated),
+    );
+    let gaps = created.iter().filter_map(|(fleet, at)| Some(at.saturating_sub(*gone.get(fleet)?)));
+    println!(
+        "site back: all leads returned after {:.0} s; a payload was absent for up to {:.1} s",
+        began.elapsed().as_secs_f64(),
+        gaps.max().unwrap_or_default().as_secs_f64()
+    );
+    Ok(())
+}
+
+/// Fails unless one more fleet starts in the processes that run.
+async fn add_fleet(estate: &Estate, number: usize) -> Result<()> {
     let (before, began) = (estate.fleet.pids().await?, Instant::now());
     estate.add(number).await?;
     estate.settle().await?;
@@ -146,16 +177,31 @@ async fn roll_out(estate: &Estate, build: &Flagship) -> Result<()> {
     Ok(())
 }
 
-/// Cuts the leader's cluster off for good. Returns how many payloads then ran twice in mode Quorum.
+/// Cuts the leader's cluster off, and kills its daemon once that has nothing to stop. Returns how many payloads then ran twice in mode Quorum.
 async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
     let announced = estate.announced_failover().await?;
-    let cut = estate.fleet.cut_off(LEADER).await?;
-    let created = || estate.history.first(cut, STANDBY, Change::DeploymentCreated);
-    while created().len() < arguments.fleets {
-        ensure!(cut.elapsed() < LIMIT, "only {} payloads were created after {LIMIT:?}", created().len());
-        sleep(Duration::from_millis(100)).await;
-    }
-    let (created, gone) = (created(), estate.history.first(cut, LEADER, Change::PodDeleted));
+    let fail_over = async {
+        let cut = estate.fleet.cut_off(LEADER).await?;
+        let (gone, created) = (
+            || estate.history.first(cut, LEADER, Change::PodDeleted),
+            || estate.history.first(cut, STANDBY, Change::DeploymentCreated),
+        );
+        if arguments.quorum {
+            while gone().len() < arguments.fleets && cut.elapsed() < LIMIT {
+                sleep(POLL).await;
+            }
+        }
+        // What a real site does from here on costs its successor no processor time.
+        estate.fleet.member(LEADER)?.kill().await?;
+        while created().len() < arguments.fleets {
+            ensure!(cut.elapsed() < LIMIT, "only {} payloads were created after {LIMIT:?}", created().len());
+            sleep(POLL).await;
+        }
+        Ok((created(), gone()))
+    };
+    let (usage, failed_over) = Usage::during(&[estate.fleet.member(STANDBY)?], fail_over).await?;
+    list_requests(&usage, arguments);
+    let (created, gone) = failed_over?;
     let seconds = |after: Option<&Duration>| after.map_or(f64::NAN, Duration::as_secs_f64);
     let (first, last) = (seconds(created.values().min()), seconds(created.values().max()));
     println!(
@@ -166,7 +212,8 @@ async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
         twice = created.iter().filter(|(fleet, at)| gone.get(*fleet).is_none_or(|gone| gone > *at)).count();
         println!("last old pod gone after {:.1} s; {twice} payloads ran twice", seconds(gone.values().max()));
     }
-    sleep(AFTERMATH).await;
+    // kubectl gets an API server that has caught up.
+    estate.until_quiet(STANDBY).await?;
     println!(
         "kubectl apply --server-side of as many objects: {:.1} s",
         estate.apply_by_kubectl().await?.as_secs_f64()
