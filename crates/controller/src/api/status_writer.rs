@@ -11,7 +11,8 @@ use flagship_k8s_api::{
 };
 use flagship_node::{DurableRecord, Store, StoreError};
 use flagship_payload::Urgency;
-use flagship_types::{Callsign, Epoch};
+use flagship_types::{Callsign, Epoch, Role};
+use futures::future::OptionFuture;
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -270,7 +271,8 @@ impl StatusWriter {
 
     async fn run(mut self, mut queue: mpsc::Receiver<Request>, mut pictures: watch::Receiver<Picture>) {
         let (mut due, caller): (Option<Instant>, _) = (None, self.caller.clone());
-        let mut is_queued = false;
+        // The picture waits for its turn here, where a vote can overtake it. Meanwhile newer pictures replace it.
+        let (mut urgency, mut turn) = (None, None);
         loop {
             tokio::select! {
                 biased;
@@ -284,14 +286,15 @@ impl StatusWriter {
                     }
                     due = Some(Instant::now() + DEBOUNCE);
                 }
-                () = sleep_until(due), if !is_queued => {
-                    // Turns are rationed, so a picture that only has newer timestamps takes none.
-                    is_queued = self.would_write(&pictures.borrow_and_update());
-                    due = due.filter(|_| is_queued);
+                () = sleep_until(due) => {
+                    due = None;
+                    let now = self.urgency(&pictures.borrow_and_update());
+                    if std::mem::replace(&mut urgency, now) != now {
+                        turn = now.map(|urgency| Box::pin(caller.seat(urgency)));
+                    }
                 }
-                // The picture waits for its turn here, where a vote can overtake it. Meanwhile newer pictures replace it.
-                _seat = caller.seat(Urgency::Status), if is_queued => {
-                    is_queued = false;
+                Some(_seat) = OptionFuture::from(turn.as_mut()) => {
+                    (urgency, turn) = (None, None);
                     due = self.show(&mut pictures).await.err().map(|error| Instant::now() + pause_after(&error));
                 }
             }
@@ -353,9 +356,13 @@ impl StatusWriter {
         Ok(Start { epoch, status: self.server.clone() })
     }
 
-    fn would_write(&self, picture: &Picture) -> bool {
-        self.version.is_none()
-            || !compose(&self.remembered(), picture, Timestamp::now()).same_but_times(&self.server)
+    /// `None`: only its timestamps are new, and turns are rationed.
+    fn urgency(&self, picture: &Picture) -> Option<Urgency> {
+        let next = compose(&self.remembered(), picture, Timestamp::now());
+        if is_acted_on(&self.server, &next) {
+            return Some(Urgency::Apply);
+        }
+        (self.version.is_none() || !next.same_but_times(&self.server)).then_some(Urgency::Status)
     }
 
     async fn show(&mut self, pictures: &mut watch::Receiver<Picture>) -> Result<(), WriteError> {
@@ -502,6 +509,17 @@ impl StatusWriter {
         self.version = object.resource_version();
         self.server = object.status.unwrap_or_default();
     }
+}
+
+/// Whether a program acts on this change, so it cannot wait behind what is only for people. The other replica answers load
+/// balancers from the status and takes over with it, and commands wait for their order's result.
+fn is_acted_on(old: &MultiClusterStatus, new: &MultiClusterStatus) -> bool {
+    let leads = |status: &MultiClusterStatus| status.role.as_deref() == Some(Role::Leader.as_str());
+    (leads(old), old.leading) != (leads(new), new.leading)
+        || (new.leader.is_some() && old.leader != new.leader)
+        || old.inventory.len() != new.inventory.len()
+        || old.job_runs != new.job_runs
+        || old.last_order != new.last_order
 }
 
 /// Honours a Retry-After that was too long to wait for within the write.

@@ -91,6 +91,48 @@ fn shown(role: &str) -> Picture {
     Picture { status, conditions: vec![ready] }
 }
 
+#[tokio::test(start_paused = true)]
+async fn what_programs_act_on_passes_the_statuses_that_wait_for_their_turn() {
+    let (object, client) = server();
+    let member = flagship_payload::SharedApi::default()
+        .member(&flagship_payload::Owner { namespace: "default".into(), name: "newyork".into() });
+    let caller = Caller::new(Arc::new(NoObserver)).queued(member.clone());
+    let api = Api::namespaced(client, "default");
+    let status =
+        StatusWriter::open(api, caller, "newyork", "u-1", "pod-1", Recall::default()).await.unwrap().0;
+    let others = futures::future::join_all((0..1000).map(async |_| drop(member.seat(Urgency::Status).await)));
+    let changes: [fn(&mut MultiClusterStatus); 6] = [
+        |status| status.role = Some("Leader".into()),
+        |status| status.leading = true,
+        |status| status.leader = Some("newyork".into()),
+        |status| {
+            let entry = json!({"version": "v1", "kind": "Service", "name": "web", "state": "Pending"});
+            status.inventory.push(serde_json::from_value(entry).unwrap());
+        },
+        |status| status.job_runs.push(Default::default()),
+        |status| {
+            let answer = json!({"id": "1", "verb": "pause", "accepted": true, "message": "", "time": "2026-01-01T00:00:00Z"});
+            status.last_order = serde_json::from_value(answer).unwrap();
+        },
+    ];
+    let writes_after = async |picture: &Picture| {
+        status.show(picture.clone());
+        tokio::time::sleep(DEBOUNCE * 2).await;
+        object.lock().unwrap().patches.len()
+    };
+    let mut picture = shown("Standby");
+    tokio::join!(others, async {
+        assert_eq!(writes_after(&picture).await, 0);
+        for (before, change) in changes.into_iter().enumerate() {
+            change(&mut picture.status);
+            assert_eq!(writes_after(&picture).await, before + 1);
+        }
+        picture.conditions[0].message = "for people".into();
+        assert_eq!(writes_after(&picture).await, changes.len());
+    });
+    assert_eq!(writes_after(&picture).await, changes.len() + 1);
+}
+
 #[tokio::test]
 async fn what_must_be_durable_is_written_before_the_answer() {
     let (object, client) = server();
