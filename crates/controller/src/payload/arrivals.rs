@@ -5,8 +5,9 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use flagship_k8s_api::PayloadSource;
-use flagship_payload::ObjectId;
+use flagship_payload::{GroupKind, ObjectId};
 use futures::StreamExt;
+use futures::stream::{BoxStream, SelectAll};
 use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 use tokio::time::Instant;
@@ -14,7 +15,7 @@ use tracing::{debug, info};
 
 use crate::payload::discovery;
 use crate::payload::step::Steps;
-use crate::payload::watches::watch_payload;
+use crate::payload::watches::{Object, watch_payload};
 
 /// How long more is waited for once something has appeared.
 const GATHER: Duration = Duration::from_millis(200);
@@ -25,9 +26,17 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// And no more than so many in that time.
 const MAX_LOOKED_AT: usize = 1000;
 
+/// A standby's watches. They outlast its periodic trials, as starting them costs two requests each.
+#[derive(Default)]
+pub(crate) struct Arrivals {
+    /// Each kind with its version, and whether it is watched in all namespaces.
+    watched: Vec<(GroupKind, String, bool)>,
+    events: SelectAll<BoxStream<'static, (GroupKind, Result<Event<Object>, String>)>>,
+}
+
 impl Steps {
     /// Until an object with this payload's label appears that was not looked at before. What it is the next look finds out.
-    pub(crate) async fn something_appears(&self, sources: &[PayloadSource]) {
+    pub(crate) async fn something_appears(&self, sources: &[PayloadSource], arrivals: &mut Arrivals) {
         let catalog = loop {
             match self.cluster.catalog().await {
                 Ok(catalog) => break catalog,
@@ -45,13 +54,24 @@ impl Steps {
             }
         }
         let served = kinds.into_iter().filter_map(|kind| Some((catalog.preferred(&kind)?, kind)));
-        let streams = served.filter(|(known, _)| known.namespaced || everywhere).map(|(known, kind)| {
-            let namespace =
-                Some(self.owner.namespace.as_str()).filter(|_| !everywhere || confined.contains(&kind));
-            let events = watch_payload(&self.context, &self.cluster, &self.owner, &known.resource, namespace);
-            events.map(move |event| (kind.clone(), event)).boxed()
-        });
-        let mut events = futures::stream::select_all(streams.collect::<Vec<_>>());
+        let (mut watched, mut resources) = (Vec::new(), Vec::new());
+        for (known, kind) in served.filter(|(known, _)| known.namespaced || everywhere) {
+            watched.push((
+                kind.clone(),
+                known.resource.version.clone(),
+                everywhere && !confined.contains(&kind),
+            ));
+            resources.push(&known.resource);
+        }
+        if arrivals.watched != watched {
+            let streams = watched.iter().cloned().zip(resources).map(|((kind, _, in_all), resource)| {
+                let namespace = Some(self.owner.namespace.as_str()).filter(|_| !in_all);
+                let events = watch_payload(&self.context, &self.cluster, &self.owner, resource, namespace);
+                events.map(move |event| (kind.clone(), event)).boxed()
+            });
+            *arrivals = Arrivals { events: streams.collect(), watched };
+        }
+        let events = &mut arrivals.events;
         let mut found = false;
         loop {
             // What came together is looked at together.

@@ -15,6 +15,7 @@ use tracing::Instrument;
 use crate::daemon::planted::{self, PlantedBug};
 use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::tasks::{AbortOnDrop, amend};
+use crate::payload::arrivals::Arrivals;
 use crate::payload::demote::ends_at_once;
 use crate::payload::hooks::keys::look_after_keys;
 use crate::payload::progress::{Activity, Progress, Target};
@@ -107,13 +108,16 @@ impl PayloadWorker {
 
     async fn run(mut self) {
         let mut retry = RETRY;
-        // Not a field: watches can be sent to another thread, but not shared with it.
-        let mut upkeep = None;
+        // Not fields: watches can be sent to another thread, but not shared with it.
+        let (mut upkeep, mut arrivals) = (None, Arrivals::default());
         loop {
             let directive = self.directive.borrow_and_update().clone();
             let target = self.targets.borrow_and_update().clone();
             if !matches!(directive, Directive::Run { .. }) {
                 upkeep = None;
+            }
+            if directive != Directive::Absent {
+                arrivals = Arrivals::default();
             }
             self.begin(&directive);
             let mut changes = Changes { directive: self.directive.clone(), targets: self.targets.clone() };
@@ -154,7 +158,7 @@ impl PayloadWorker {
             tokio::select! {
                 () = changes.wait() => retry = RETRY,
                 () = tokio::time::sleep(pause) => {}
-                () = self.steps.something_appears(&target.settings.sources), if is_absent => {}
+                () = self.steps.something_appears(&target.settings.sources, &mut arrivals), if is_absent => {}
                 () = self.steps.checks.outdated.notified(), if directive == Directive::Absent => {}
             }
         }
