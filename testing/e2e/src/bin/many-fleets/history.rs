@@ -1,6 +1,6 @@
-//! When Deployments were created and pods were gone, by cluster and namespace.
+//! When Deployments and pods came and went, by cluster and namespace.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,7 @@ use kube::{Api, Client, ResourceExt};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     DeploymentCreated,
+    PodCreated,
     PodDeleted,
 }
 
@@ -36,19 +37,24 @@ impl History {
             let client = Client::try_from(member.cluster.watch_config().await?)?;
             let deployments =
                 watcher(Api::<Deployment>::all(client.clone()), Config::default()).default_backoff();
-            let mut known = std::collections::BTreeSet::new();
+            let mut known = BTreeSet::new();
             let created = deployments.applied_objects().map(move |deployment| {
                 let deployment = deployment.ok().filter(|one| known.insert(one.uid()))?;
                 Some((Change::DeploymentCreated, deployment.namespace()?))
             });
-            let deleted = watcher(Api::<Pod>::all(client), Config::default()).default_backoff().map(
-                |event| match event {
-                    Ok(Event::Delete(pod)) => Some((Change::PodDeleted, pod.namespace()?)),
-                    _ => None,
-                },
-            );
+            let mut known = BTreeSet::new();
+            let pods =
+                watcher(Api::<Pod>::all(client), Config::default()).default_backoff().map(move |event| {
+                    match event {
+                        Ok(Event::Delete(pod)) => Some((Change::PodDeleted, pod.namespace()?)),
+                        Ok(Event::Apply(pod) | Event::InitApply(pod)) if known.insert(pod.uid()) => {
+                            Some((Change::PodCreated, pod.namespace()?))
+                        }
+                        _ => None,
+                    }
+                });
             let (history, cluster) = (history.clone(), member.name().to_owned());
-            tokio::spawn(futures::stream::select(created, deleted).for_each(move |seen| {
+            tokio::spawn(futures::stream::select(created, pods).for_each(move |seen| {
                 let entry = seen.map(|(change, namespace)| Entry {
                     at: Instant::now(),
                     cluster: cluster.clone(),
@@ -60,6 +66,17 @@ impl History {
             }));
         }
         Ok(history)
+    }
+
+    /// The fleets that moved since then and were created before their old pod was gone, or whose old pod was replaced.
+    pub(crate) fn ran_twice(&self, since: Instant, from: &str, to: &str) -> usize {
+        let (gone, replaced) =
+            (self.first(since, from, Change::PodDeleted), self.first(since, from, Change::PodCreated));
+        let created = self.first(since, to, Change::DeploymentCreated);
+        let overlaps = |(fleet, at): &(&String, &Duration)| {
+            replaced.contains_key(*fleet) || gone.get(*fleet).is_none_or(|gone| gone > *at)
+        };
+        created.iter().filter(overlaps).count()
     }
 
     /// By namespace: how long after `since` this first happened.

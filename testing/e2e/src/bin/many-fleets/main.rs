@@ -44,7 +44,7 @@ struct Arguments {
     #[arg(long, conflicts_with = "other_build")]
     cluster_identities: bool,
     /// At the end the lost site returns and takes all leads back, and one more fleet is added without a restart
-    #[arg(long, requires = "cluster_identities")]
+    #[arg(long, requires_all = ["cluster_identities", "quorum"])]
     fail_back: bool,
     /// Seconds that are measured at rest
     #[arg(long, default_value_t = 180)]
@@ -113,7 +113,7 @@ async fn measure(arguments: &Arguments, estate: &Estate) -> Result<usize> {
     }
     harm += lose_leader(estate, arguments).await?;
     if arguments.fail_back {
-        fail_back(estate).await?;
+        harm += fail_back(estate).await?;
         add_fleet(estate, arguments.fleets + 1).await?;
     }
     Ok(harm)
@@ -125,7 +125,8 @@ fn list_requests(usage: &[Usage], arguments: &Arguments) {
     }
 }
 
-async fn fail_back(estate: &Estate) -> Result<()> {
+/// Returns how many payloads ran twice.
+async fn fail_back(estate: &Estate) -> Result<usize> {
     let began = estate.fleet.heal().await?;
     estate.fleet.member(LEADER)?.start_again().await?;
     estate.settle().await?;
@@ -134,12 +135,15 @@ async fn fail_back(estate: &Estate) -> Result<()> {
         estate.history.first(began, LEADER, Change::DeploymentCreated),
     );
     let gaps = created.iter().filter_map(|(fleet, at)| Some(at.saturating_sub(*gone.get(fleet)?)));
+    let twice = estate.history.ran_twice(began, STANDBY, LEADER);
     println!(
-        "site back: all leads returned after {:.0} s; a payload was absent for up to {:.1} s",
-        began.elapsed().as_secs_f64(),
+        "site back: last payload created after {:.0} s; one was absent for {:.1} s; {twice} ran twice",
+        created.values().max().map_or(f64::NAN, Duration::as_secs_f64),
         gaps.max().unwrap_or_default().as_secs_f64()
     );
-    Ok(())
+    estate.until_quiet(LEADER).await?;
+    estate.until_quiet(STANDBY).await?;
+    Ok(twice)
 }
 
 /// Fails unless one more fleet starts in the processes that run.
@@ -177,7 +181,8 @@ async fn roll_out(estate: &Estate, build: &Flagship) -> Result<()> {
     Ok(())
 }
 
-/// Cuts the leader's cluster off, and kills its daemon once that has nothing to stop. Returns how many payloads then ran twice in mode Quorum.
+/// Cuts the leader's cluster off, and kills its daemon once that has nothing to stop. Returns how many payloads then
+/// ran twice in mode Quorum.
 async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
     let announced = estate.announced_failover().await?;
     let fail_over = async {
@@ -197,23 +202,23 @@ async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
             ensure!(cut.elapsed() < LIMIT, "only {} payloads were created after {LIMIT:?}", created().len());
             sleep(POLL).await;
         }
-        Ok((created(), gone()))
+        Ok((cut, created(), gone()))
     };
     let (usage, failed_over) = Usage::during(&[estate.fleet.member(STANDBY)?], fail_over).await?;
     list_requests(&usage, arguments);
-    let (created, gone) = failed_over?;
+    let (cut, created, gone) = failed_over?;
     let seconds = |after: Option<&Duration>| after.map_or(f64::NAN, Duration::as_secs_f64);
     let (first, last) = (seconds(created.values().min()), seconds(created.values().max()));
     println!(
         "site cut off: first payload created after {first:.1} s, last after {last:.1} s; announced {announced} s"
     );
-    let mut twice = 0;
-    if arguments.quorum {
-        twice = created.iter().filter(|(fleet, at)| gone.get(*fleet).is_none_or(|gone| gone > *at)).count();
-        println!("last old pod gone after {:.1} s; {twice} payloads ran twice", seconds(gone.values().max()));
-    }
     // kubectl gets an API server that has caught up.
     estate.until_quiet(STANDBY).await?;
+    let mut twice = 0;
+    if arguments.quorum {
+        twice = estate.history.ran_twice(cut, LEADER, STANDBY);
+        println!("last old pod gone after {:.1} s; {twice} payloads ran twice", seconds(gone.values().max()));
+    }
     println!(
         "kubectl apply --server-side of as many objects: {:.1} s",
         estate.apply_by_kubectl().await?.as_secs_f64()
