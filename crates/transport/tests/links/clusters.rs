@@ -186,7 +186,8 @@ async fn a_reception_hears_only_clusters_that_proved_their_name() {
         witness.transport.receive(name("witness"), listen, Arc::<Requests>::clone(&requests)).await.unwrap();
     let address = PeerAddress::parse(&reception.local().to_string(), 1).unwrap();
 
-    let mut foreign = Clusters::new().start(WEB, "east").await;
+    let others = Clusters::new();
+    let mut foreign = others.start(WEB, "east").await;
     foreign.attachment.links.connect(&address);
     assert_eq!(foreign.refused().await.reason, RefusalReason::ForeignAuthority);
     let east = clusters.certify("east");
