@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, ensure};
 use flagship_e2e::{Expect, World, e2e, http_get, payload_since};
 use serde_json::json;
 
