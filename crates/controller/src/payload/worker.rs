@@ -116,7 +116,8 @@ impl PayloadWorker {
             if !matches!(directive, Directive::Run { .. }) {
                 upkeep = None;
             }
-            if directive != Directive::Absent {
+            // Nothing shows that another cluster's etcd was restored, after which its watches stay silent.
+            if directive != Directive::Absent || target.settings.destination.kube_config.is_some() {
                 arrivals = Arrivals::default();
             }
             self.begin(&directive);

@@ -62,8 +62,10 @@ pub(super) fn client(home: Client, namespace: &str, secret: KubeConfigRef) -> Cl
 }
 
 impl Remote {
-    async fn send(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
-        let client = self.client().await.map_err(|unusable| {
+    async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
+        // In a task of its own: a watch that is not polled for a while must not keep the lock.
+        let remote = Arc::clone(&self);
+        let client = tokio::spawn(async move { remote.client().await }).await?.map_err(|unusable| {
             let name = &self.secret.name;
             format!("spec.apply.kubeConfig: Secret {name} {unusable}")
         })?;

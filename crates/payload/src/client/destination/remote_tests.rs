@@ -70,6 +70,23 @@ async fn a_secret_that_leads_nowhere_is_named_with_what_is_wrong() {
 }
 
 #[tokio::test]
+async fn a_request_that_is_not_polled_holds_up_no_other() {
+    let secret = KubeConfigRef { name: "edge-kubeconfig".into(), key: None };
+    let maps: Api<ConfigMap> = Api::namespaced(client(home(&Keys::default()), "shop", secret), "shop");
+    for polls in 1..5 {
+        let mut paused = std::pin::pin!(maps.get("a"));
+        for _ in 0..polls {
+            if futures::poll!(&mut paused).is_ready() {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        let answer = tokio::time::timeout(CONNECT_TIMEOUT * 2, maps.get("b")).await.unwrap();
+        assert!(answer.unwrap_err().to_string().contains("does not exist"));
+    }
+}
+
+#[tokio::test]
 async fn programs_and_files_of_the_daemon_are_refused() {
     let authority = ", certificate-authority: /etc/ssl/ca.crt";
     for (user, cluster, wrong) in [
