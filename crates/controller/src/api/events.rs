@@ -55,7 +55,7 @@ impl Publisher {
         let (queue, mut notices) = mpsc::channel::<Notice>(QUEUE);
         tokio::spawn(async move {
             while let Some(notice) = notices.recv().await {
-                let (event, _seat) = (event(&notice), caller.seat(Urgency::Status).await);
+                let (event, _seat) = (event(&notice), caller.seat(Urgency::Report).await);
                 if let Err(error) = caller.retrying(Verb::Create, || recorder.publish(&event, &about)).await {
                     debug!(reason = notice.reason, %error, "event not published");
                 }

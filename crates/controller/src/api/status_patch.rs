@@ -1,9 +1,54 @@
-//! What differs between two statuses: as a merge patch, and as the names of fields.
+//! What differs between two statuses: as a merge patch, as the names of fields, and for whom.
 
 use std::collections::BTreeSet;
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, Drain, MultiClusterStatus, conditions};
+use flagship_types::Role;
 use serde_json::{Map, Value};
+
+use crate::payload::stops::CANNOT_STOP;
+
+/// Whether only that differs which a lost link changes. Anything else may be what a program waits for: the other replica
+/// answers load balancers from the status and takes over with it, and commands read their result there.
+pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiClusterStatus) -> bool {
+    let acted_on = |status: &MultiClusterStatus| {
+        let reason = |which| conditions::get(&status.conditions, which).map(|one| one.reason.clone());
+        (
+            status.role.as_deref() == Some(Role::Leader.as_str()),
+            reason(ConditionType::Stalled),
+            reason(ConditionType::SplitBrainProtected).is_some_and(|reason| reason == CANNOT_STOP),
+            reason(ConditionType::Followed).is_some(),
+            Drain::is_confirmed(status),
+        )
+    };
+    if acted_on(old) != acted_on(&new) {
+        return false;
+    }
+    if new.leader.is_none() {
+        (new.leader, new.leader_address) = (old.leader.clone(), old.leader_address.clone());
+    }
+    let MultiClusterStatus {
+        role,
+        ready,
+        members,
+        member_counts,
+        worst_case_failover_seconds,
+        history,
+        conditions,
+        ..
+    } = old.clone();
+    MultiClusterStatus {
+        role,
+        ready,
+        members,
+        member_counts,
+        worst_case_failover_seconds,
+        history,
+        conditions,
+        ..new
+    }
+    .same_but_times(old)
+}
 
 /// The fields that differ, as a merge patch: a field that is gone is null.
 pub(crate) fn difference(old: &MultiClusterStatus, new: &MultiClusterStatus) -> Value {

@@ -11,7 +11,7 @@ use flagship_k8s_api::{
 };
 use flagship_node::{DurableRecord, Store, StoreError};
 use flagship_payload::Urgency;
-use flagship_types::{Callsign, Epoch, Role};
+use flagship_types::{Callsign, Epoch};
 use futures::future::OptionFuture;
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
@@ -23,7 +23,7 @@ use tracing::{debug, warn};
 use crate::api::memory;
 use crate::api::recall::{Judgement, Recall};
 use crate::api::request::{CallError, Caller, Verb};
-use crate::api::status_patch::{difference, field, fields, missing};
+use crate::api::status_patch::{difference, field, fields, is_only_for_people, missing};
 use crate::daemon::planted::{self, PlantedBug};
 use crate::daemon::tasks::{sleep_until, tell};
 
@@ -359,10 +359,10 @@ impl StatusWriter {
     /// `None`: only its timestamps are new, and turns are rationed.
     fn urgency(&self, picture: &Picture) -> Option<Urgency> {
         let next = compose(&self.remembered(), picture, Timestamp::now());
-        if is_acted_on(&self.server, &next) {
-            return Some(Urgency::Apply);
+        if self.version.is_some() && next.same_but_times(&self.server) {
+            return None;
         }
-        (self.version.is_none() || !next.same_but_times(&self.server)).then_some(Urgency::Status)
+        Some(if is_only_for_people(&self.server, next) { Urgency::Report } else { Urgency::Status })
     }
 
     async fn show(&mut self, pictures: &mut watch::Receiver<Picture>) -> Result<(), WriteError> {
@@ -509,17 +509,6 @@ impl StatusWriter {
         self.version = object.resource_version();
         self.server = object.status.unwrap_or_default();
     }
-}
-
-/// Whether a program acts on this change, so it cannot wait behind what is only for people. The other replica answers load
-/// balancers from the status and takes over with it, and commands wait for their order's result.
-fn is_acted_on(old: &MultiClusterStatus, new: &MultiClusterStatus) -> bool {
-    let leads = |status: &MultiClusterStatus| status.role.as_deref() == Some(Role::Leader.as_str());
-    (leads(old), old.leading) != (leads(new), new.leading)
-        || (new.leader.is_some() && old.leader != new.leader)
-        || old.inventory.len() != new.inventory.len()
-        || old.job_runs != new.job_runs
-        || old.last_order != new.last_order
 }
 
 /// Honours a Retry-After that was too long to wait for within the write.

@@ -100,7 +100,7 @@ async fn what_programs_act_on_passes_the_statuses_that_wait_for_their_turn() {
     let api = Api::namespaced(client, "default");
     let status =
         StatusWriter::open(api, caller, "newyork", "u-1", "pod-1", Recall::default()).await.unwrap().0;
-    let others = futures::future::join_all((0..1000).map(async |_| drop(member.seat(Urgency::Status).await)));
+    let others = futures::future::join_all((0..1000).map(async |_| drop(member.seat(Urgency::Report).await)));
     let changes: [fn(&mut MultiClusterStatus); 6] = [
         |status| status.role = Some("Leader".into()),
         |status| status.leading = true,
@@ -127,10 +127,13 @@ async fn what_programs_act_on_passes_the_statuses_that_wait_for_their_turn() {
             change(&mut picture.status);
             assert_eq!(writes_after(&picture).await, before + 1);
         }
+        picture.conditions.push(Condition::new(ConditionType::SplitBrainProtected, false, "CannotStop", ""));
+        assert_eq!(writes_after(&picture).await, changes.len() + 1);
         picture.conditions[0].message = "for people".into();
-        assert_eq!(writes_after(&picture).await, changes.len());
+        picture.status.leader = None;
+        assert_eq!(writes_after(&picture).await, changes.len() + 1);
     });
-    assert_eq!(writes_after(&picture).await, changes.len() + 1);
+    assert_eq!(writes_after(&picture).await, changes.len() + 2);
 }
 
 #[tokio::test]

@@ -13,12 +13,12 @@ use tokio::time::{Instant, timeout};
 const RECHECK: Duration = Duration::from_millis(125);
 /// After this time, status writes and trials compete as equals with applies, so a long burst cannot starve them.
 const PROMOTED_AFTER: Duration = Duration::from_secs(5);
-/// Status writes and Events start at most this often, and more seldom while something more urgent waits. A lost link makes
+/// Reports start at most this often, and more seldom while something more urgent waits. A lost link makes
 /// every fleet write at once, and a status costs the API server more than most objects of a payload.
-const STATUS_EVERY: Duration = Duration::from_millis(50);
-const STATUS_EVERY_IN_BURST: Duration = Duration::from_millis(250);
+const REPORT_EVERY: Duration = Duration::from_millis(50);
+const REPORT_EVERY_IN_BURST: Duration = Duration::from_millis(250);
 /// How far they may be ahead of that pace.
-const STATUS_CREDIT: Duration = Duration::from_secs(2);
+const REPORT_CREDIT: Duration = Duration::from_secs(2);
 /// The API server's pace is the median time of this many reads, of those that were answered within [`READS_COUNT_FOR`].
 const READS: usize = 15;
 const READS_COUNT_FOR: Duration = Duration::from_secs(5);
@@ -38,7 +38,9 @@ tokio::task_local! {
 pub enum Urgency {
     /// Periodic dry runs.
     Trial,
-    /// The status for people, and Events.
+    /// Events, and changes of a status that only people read. These are paced.
+    Report,
+    /// Any other change of a status that need not be durable at once.
     Status,
     /// Starting and maintaining a payload.
     Apply,
@@ -65,7 +67,7 @@ impl Urgency {
     fn has_room(self, taken: usize, votes: usize, is_busy: bool) -> bool {
         match self {
             Self::Trial => taken < 18,
-            Self::Status => taken < 20,
+            Self::Report | Self::Status => taken < 20,
             Self::Apply => taken < 24,
             Self::Vote => votes < 16,
             Self::Stop => taken - votes < if is_busy { 25 } else { 32 },
@@ -87,8 +89,8 @@ pub(crate) struct Queue(Arc<Mutex<State>>);
 struct State {
     tickets: u64,
     called_at: Option<Instant>,
-    /// When the status writes and Events so far would have started, one by one at their pace.
-    status_paid_at: Option<Instant>,
+    /// When the reports so far would have started, one by one at their pace.
+    reports_paid_at: Option<Instant>,
     waiting: BTreeMap<u64, Waiter>,
     /// By ticket: whose it is, what for, and since when.
     seated: BTreeMap<u64, (Arc<str>, Urgency, Instant)>,
@@ -181,9 +183,9 @@ impl State {
             let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
             self.seated.values().for_each(|(member, ..)| *taken.entry(member).or_default() += 1);
             let votes = self.seated.values().filter(|(_, urgency, _)| *urgency == Urgency::Vote).count();
-            let paid_at = self.status_paid_at.map_or(now, |at| at.max(now));
+            let paid_at = self.reports_paid_at.map_or(now, |at| at.max(now));
             let is_paced =
-                |waiter: &Waiter| waiter.urgency == Urgency::Status && paid_at >= now + STATUS_CREDIT;
+                |waiter: &Waiter| waiter.urgency == Urgency::Report && paid_at >= now + REPORT_CREDIT;
             let ranks =
                 self.waiting.iter().filter(|(_, waiter)| !is_paced(waiter)).filter_map(|(ticket, waiter)| {
                     let floor =
@@ -196,10 +198,10 @@ impl State {
                 });
             let next = ranks.max().and_then(|(.., Reverse(ticket))| self.waiting.remove_entry(&ticket));
             let Some((ticket, waiter)) = next else { return };
-            if waiter.urgency == Urgency::Status {
-                let is_burst = self.waiting.values().any(|other| other.urgency > Urgency::Status);
-                self.status_paid_at =
-                    Some(paid_at + if is_burst { STATUS_EVERY_IN_BURST } else { STATUS_EVERY });
+            if waiter.urgency == Urgency::Report {
+                let is_burst = self.waiting.values().any(|other| other.urgency > Urgency::Report);
+                self.reports_paid_at =
+                    Some(paid_at + if is_burst { REPORT_EVERY_IN_BURST } else { REPORT_EVERY });
             }
             self.seated.insert(ticket, (waiter.member, waiter.urgency, now));
             waiter.called.notify_one();
@@ -292,18 +294,18 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_statuses_of_many_fleets_are_spread_out_and_those_of_a_few_are_not() {
+    async fn the_reports_of_many_fleets_are_spread_out_and_those_of_a_few_are_not() {
         let (second, queue) = (Duration::from_secs(1), Queue::default());
-        let statuses = async |writes| work(&queue, "a", 0, Urgency::Status, writes, FAST).await;
-        assert_eq!(statuses(32).await, FAST * 2);
-        sleep(STATUS_CREDIT).await;
-        let (took, trial) = tokio::join!(statuses(240), async {
+        let reports = async |writes| work(&queue, "a", 0, Urgency::Report, writes, FAST).await;
+        assert_eq!(reports(32).await, FAST * 2);
+        sleep(REPORT_CREDIT).await;
+        let (took, trial) = tokio::join!(reports(240), async {
             sleep(second).await;
             work(&queue, "b", 0, Urgency::Trial, 16, FAST).await
         });
         assert!(took > second * 9 && took < second * 11 && trial <= FAST * 2, "{took:?}, {trial:?}");
-        sleep(STATUS_CREDIT).await;
-        let took = in_a_burst(&queue, 400, statuses(48)).await;
+        sleep(REPORT_CREDIT).await;
+        let took = in_a_burst(&queue, 400, reports(48)).await;
         assert!(took > PROMOTED_AFTER + second * 9, "{took:?}");
     }
 
