@@ -26,12 +26,14 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// And no more than so many in that time.
 const MAX_LOOKED_AT: usize = 1000;
 
+type KindEvent = (GroupKind, Result<Event<Object>, String>);
+
 /// A standby's watches. They outlast its periodic trials, as starting them costs two requests each.
 #[derive(Default)]
 pub(crate) struct Arrivals {
     /// Each kind with its version, and whether it is watched in all namespaces.
     watched: Vec<(GroupKind, String, bool)>,
-    events: SelectAll<BoxStream<'static, (GroupKind, Result<Event<Object>, String>)>>,
+    events: SelectAll<BoxStream<'static, KindEvent>>,
 }
 
 impl Steps {
