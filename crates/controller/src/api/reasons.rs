@@ -6,6 +6,10 @@ use flagship_node::{
 };
 use flagship_types::{MemberName, format_duration};
 
+/// The reason of `SplitBrainProtected` while the payload that runs here could not be stopped. It tells the next process of
+/// the daemon, too.
+pub(crate) const CANNOT_STOP: &str = "CannotStop";
+
 const UNSURE: &str = "this member is not sure of its own lead yet; try again in a moment";
 const NOT_PAUSED: &str = "the fleet is not paused";
 

@@ -6,7 +6,7 @@ use flagship_k8s_api::{ConditionType, Drain, MultiClusterStatus, conditions};
 use flagship_types::Role;
 use serde_json::{Map, Value};
 
-use crate::payload::stops::CANNOT_STOP;
+use crate::api::reasons::CANNOT_STOP;
 
 /// Whether only that differs which a lost link changes. Anything else may be what a program waits for: the other replica
 /// answers load balancers from the status and takes over with it, and commands read their result there.

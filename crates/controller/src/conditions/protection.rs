@@ -13,7 +13,6 @@ use crate::conditions::ready::read_only;
 use crate::conditions::view::{View, clock};
 use crate::fencing::fence::Fence;
 use crate::payload::progress::Stops;
-use crate::payload::stops::CANNOT_STOP;
 use crate::payload::trial::UNMANAGED_WORKLOAD;
 use crate::replica::standby_lease::StandbyReplica;
 
@@ -126,7 +125,7 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
     match &view.progress.stops {
         Stops::Refused(error) => {
             return not(
-                CANNOT_STOP,
+                reasons::CANNOT_STOP,
                 format!("the payload that runs here could not be stopped now: {error}. {until}"),
             );
         }

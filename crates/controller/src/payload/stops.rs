@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, Interval};
 use tracing::debug;
 
+use crate::api::reasons::CANNOT_STOP;
 use crate::api::request::{Caller, Verb};
 use crate::daemon::context::Context;
 use crate::daemon::planted::{self, PlantedBug};
@@ -24,10 +25,6 @@ use crate::daemon::tasks::amend;
 use crate::daemon::webhooks::{Called, Webhook};
 use crate::payload::progress::{Progress, Stops};
 use crate::replica::lease::ReplicaLeaseWatch;
-
-/// The reason of `SplitBrainProtected` while the payload that runs here could not be stopped. It tells the next process of
-/// the daemon, too.
-pub(crate) const CANNOT_STOP: &str = "CannotStop";
 
 /// How soon it is tried again after a refusal, and while the payload is new.
 pub(crate) const SOON: Duration = Duration::from_secs(2);
