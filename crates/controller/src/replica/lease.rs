@@ -300,13 +300,16 @@ impl ReplicaLease {
 
     /// Writes our name into it; otherwise how long to wait before looking again.
     async fn take(&mut self, unchanged_since: &mut Instant) -> Option<Duration> {
+        let was_absent = self.seen.is_none();
         let error = self.write(true).await.err()?;
         debug!(lease = self.name, %error, "cannot take the lease");
         if matches!(error, CallError::Timeout(_)) {
             // Writes hang, so the holder could not renew either: it goes first when they work again.
             *unchanged_since = Instant::now();
         }
-        Some(self.timing.renewal)
+        // Another replica created it first. This one has to know that before it decides on the next member.
+        let lost_race = error.is_conflict() && was_absent && self.replicas.is_some() && self.active.is_none();
+        Some(if lost_race { Duration::from_millis(10) } else { self.timing.renewal })
     }
 
     /// Whether this process takes the standby lease although its holder still renews it. It does if that holder acts by
