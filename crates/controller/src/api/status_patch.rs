@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use flagship_k8s_api::{ConditionType, Drain, MultiClusterStatus, conditions};
+use flagship_k8s_api::{ConditionType, Drain, InventoryEntry, MultiClusterStatus, conditions};
 use flagship_types::Role;
 use serde_json::{Map, Value};
 
 use crate::api::reasons::CANNOT_STOP;
 
-/// Whether only that differs which a lost link changes. Anything else may be what a program waits for: the other replica
-/// answers load balancers from the status and takes over with it, and commands read their result there.
+/// Whether it differs only in what a lost link or a starting payload changes again and again. A program may wait for anything
+/// else: the other replica answers load balancers from the status and takes over with it, and commands read their result there.
 pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiClusterStatus) -> bool {
     let acted_on = |status: &MultiClusterStatus| {
         let reason = |which| conditions::get(&status.conditions, which).map(|one| one.reason.clone());
@@ -19,11 +19,16 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
             reason(ConditionType::SplitBrainProtected).is_some_and(|reason| reason == CANNOT_STOP),
             reason(ConditionType::Followed).is_some(),
             Drain::is_confirmed(status),
+            status.serving.as_ref().and_then(|serving| serving.failed_in.clone()),
+            status.serving.as_ref().is_some_and(|serving| serving.move_at.is_some()),
         )
     };
-    if acted_on(old) != acted_on(&new) {
+    if acted_on(old) != acted_on(&new) || !old.inventory.iter().map(id).eq(new.inventory.iter().map(id)) {
         return false;
     }
+    // Uids are stored before any delete, and the next process reads how the objects are.
+    new.inventory.clone_from(&old.inventory);
+    new.serving.clone_from(&old.serving);
     if new.leader.is_none() {
         (new.leader, new.leader_address) = (old.leader.clone(), old.leader_address.clone());
     }
@@ -48,6 +53,10 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
         ..new
     }
     .same_but_times(old)
+}
+
+fn id(entry: &InventoryEntry) -> [&str; 4] {
+    [&entry.group, &entry.kind, &entry.namespace, &entry.name]
 }
 
 /// The fields that differ, as a merge patch: a field that is gone is null.

@@ -101,7 +101,7 @@ async fn what_programs_act_on_passes_the_statuses_that_wait_for_their_turn() {
     let status =
         StatusWriter::open(api, caller, "newyork", "u-1", "pod-1", Recall::default()).await.unwrap().0;
     let others = futures::future::join_all((0..1000).map(async |_| drop(member.seat(Urgency::Report).await)));
-    let changes: [fn(&mut MultiClusterStatus); 6] = [
+    let changes: [fn(&mut MultiClusterStatus); 7] = [
         |status| status.role = Some("Leader".into()),
         |status| status.leading = true,
         |status| status.leader = Some("newyork".into()),
@@ -109,6 +109,7 @@ async fn what_programs_act_on_passes_the_statuses_that_wait_for_their_turn() {
             let entry = json!({"version": "v1", "kind": "Service", "name": "web", "state": "Pending"});
             status.inventory.push(serde_json::from_value(entry).unwrap());
         },
+        |status| status.inventory[0].name = "shop".into(),
         |status| status.job_runs.push(Default::default()),
         |status| {
             let answer = json!({"id": "1", "verb": "pause", "accepted": true, "message": "", "time": "2026-01-01T00:00:00Z"});
@@ -131,6 +132,7 @@ async fn what_programs_act_on_passes_the_statuses_that_wait_for_their_turn() {
         assert_eq!(writes_after(&picture).await, changes.len() + 1);
         picture.conditions[0].message = "for people".into();
         picture.status.leader = None;
+        picture.status.inventory[0].uid = "u-2".into();
         assert_eq!(writes_after(&picture).await, changes.len() + 1);
     });
     assert_eq!(writes_after(&picture).await, changes.len() + 2);
