@@ -32,27 +32,14 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
     if new.leader.is_none() {
         (new.leader, new.leader_address) = (old.leader.clone(), old.leader_address.clone());
     }
-    let MultiClusterStatus {
-        role,
-        ready,
-        members,
-        member_counts,
-        worst_case_failover_seconds,
-        history,
-        conditions,
-        ..
-    } = old.clone();
-    MultiClusterStatus {
-        role,
-        ready,
-        members,
-        member_counts,
-        worst_case_failover_seconds,
-        history,
-        conditions,
-        ..new
-    }
-    .same_but_times(old)
+    new.ready = old.ready;
+    new.role.clone_from(&old.role);
+    new.members.clone_from(&old.members);
+    new.member_counts.clone_from(&old.member_counts);
+    new.worst_case_failover_seconds.clone_from(&old.worst_case_failover_seconds);
+    new.history.clone_from(&old.history);
+    new.conditions.clone_from(&old.conditions);
+    new.same_but_times(old)
 }
 
 fn id(entry: &InventoryEntry) -> [&str; 4] {
