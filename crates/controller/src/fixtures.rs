@@ -183,6 +183,7 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
         shares: Default::default(),
         stop_backlog: Default::default(),
         stop_schedule: Default::default(),
+        failbacks: Default::default(),
         started: tokio::time::Instant::now(),
         shutdown,
     }

@@ -53,6 +53,7 @@ mod daemon {
     pub(crate) mod callsigns;
     pub(crate) mod cluster;
     pub(crate) mod context;
+    pub(crate) mod failbacks;
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;

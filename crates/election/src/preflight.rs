@@ -54,7 +54,8 @@ impl Election {
             PreflightInput::Done { id, refusal } if id == self.preflights.id => {
                 self.on_preflight_done(refusal);
             }
-            PreflightInput::Done { .. } => {}
+            PreflightInput::Postponed { id } if id == self.preflights.id => self.preflights.pending = None,
+            PreflightInput::Done { .. } | PreflightInput::Postponed { .. } => {}
         }
     }
 

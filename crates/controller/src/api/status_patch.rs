@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flagship_k8s_api::{ConditionType, Drain, InventoryEntry, MultiClusterStatus, conditions};
+use flagship_k8s_api::{ConditionType, Drain, InventoryEntry, MultiClusterStatus, ObjectState, conditions};
 use flagship_types::Role;
 use serde_json::{Map, Value};
 
@@ -21,12 +21,18 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
             Drain::is_confirmed(status),
             status.serving.as_ref().and_then(|serving| serving.failed_in.clone()),
             status.serving.as_ref().is_some_and(|serving| serving.move_at.is_some()),
+            // The next process would take a workload that is not listed for one that has never served.
+            status.serving.as_ref().map_or(0, |serving| serving.workloads.len()),
         )
     };
     if acted_on(old) != acted_on(&new) || !old.inventory.iter().map(id).eq(new.inventory.iter().map(id)) {
         return false;
     }
-    // Uids are stored before any delete, and the next process reads how the objects are.
+    // Uids are stored before any delete, and the next process reads how the objects are, unless they count as deleted.
+    let is_deleting = |entry: &InventoryEntry| entry.state == ObjectState::Deleting;
+    if old.inventory.iter().zip(&new.inventory).any(|(old, new)| is_deleting(old) && !is_deleting(new)) {
+        return false;
+    }
     new.inventory.clone_from(&old.inventory);
     new.serving.clone_from(&old.serving);
     if new.leader.is_none() {
@@ -111,6 +117,20 @@ fn compare(path: &str, wanted: &Value, found: &Value, paths: &mut Vec<String>) {
 mod tests {
     use super::*;
     use flagship_k8s_api::VoteStatus;
+    use serde_json::json;
+
+    #[test]
+    fn what_the_next_process_cannot_read_from_the_cluster_is_not_paced() {
+        let status = |state: &str, workloads: Value| -> MultiClusterStatus {
+            let entry = json!({"group": "", "version": "v1", "kind": "Pod", "namespace": "a", "name": "b", "state": state});
+            serde_json::from_value(json!({"inventory": [entry], "serving": {"workloads": workloads}}))
+                .unwrap()
+        };
+        let web = |state| json!([{"object": "Pod a/b", "state": state}]);
+        assert!(is_only_for_people(&status("Applied", web("New")), status("Ready", web("Proven"))));
+        assert!(!is_only_for_people(&status("Applied", json!([])), status("Applied", web("Proven"))));
+        assert!(!is_only_for_people(&status("Deleting", web("New")), status("Applied", web("New"))));
+    }
 
     #[test]
     fn a_field_that_was_dropped_is_named_with_its_path() {

@@ -14,6 +14,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::daemon::callsigns::Callsigns;
+use crate::daemon::failbacks::Failbacks;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
 use crate::daemon::shares::Shares;
@@ -57,6 +58,7 @@ pub(crate) struct Context {
     pub shares: Shares,
     pub stop_backlog: Arc<StopBacklog>,
     pub stop_schedule: StopSchedule,
+    pub failbacks: Failbacks,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,
     pub started: Instant,

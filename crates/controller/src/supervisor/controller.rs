@@ -94,6 +94,7 @@ impl Controller {
             shares: Shares::default(),
             stop_backlog: Arc::default(),
             stop_schedule: StopSchedule::default(),
+            failbacks: Default::default(),
             started: tokio::time::Instant::now(),
             shutdown,
         });

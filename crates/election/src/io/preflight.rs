@@ -25,6 +25,11 @@ pub enum PreflightInput {
         /// The cause and remedy; `None` if the move may go ahead.
         refusal: Option<String>,
     },
+    /// Answers the event of a [`ResignReason::Handover`] without a result: the successor's next request raises it again.
+    Postponed {
+        /// The event's ID.
+        id: u64,
+    },
 }
 
 /// To the driver.

@@ -98,6 +98,32 @@ fn the_next_best_member_is_tried_and_the_refusal_is_shown() {
 }
 
 #[test]
+fn a_postponed_failback_comes_up_again_without_backoff_and_blocks_no_other_move() {
+    let mut f = pair();
+    let before = created(&f);
+    let postpone = |f: &mut Fleet, id| {
+        f.input(&name("sheffield"), Input::Preflight(PreflightInput::Postponed { id }));
+    };
+    f.change_spec("newyork", |s| s.rank = Rank(99));
+    needed(&mut f, 1);
+    let began = f.now;
+    for id in 1..10 {
+        postpone(&mut f, id);
+        needed(&mut f, id + 1);
+    }
+    assert!(f.now.since(began) < secs(10));
+    assert_eq!((f.running(), created(&f)), (vec!["sheffield"], before));
+    postpone(&mut f, 10);
+    f.change_spec("sheffield", |s| s.candidate = false);
+    needed(&mut f, 11);
+    // A late answer to an earlier event cancels nothing.
+    postpone(&mut f, 10);
+    finish(&mut f, 11, None);
+    f.run(secs(10));
+    settled(&mut f, "newyork");
+}
+
+#[test]
 fn a_failover_waits_for_no_preflight() {
     let mut f = pair();
     f.change_spec("newyork", |s| s.rank = Rank(99));

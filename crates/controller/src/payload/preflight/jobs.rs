@@ -36,6 +36,13 @@ impl JobWait {
         self.0 = Some(Waiting { term, since, last_try: now });
         now - since < limit
     }
+
+    /// Notes a try that was postponed before it looked for Jobs.
+    pub(super) fn keep(&mut self, now: Instant) {
+        if let Some(wait) = self.0.as_mut().filter(|wait| now - wait.last_try < ABANDONED_AFTER) {
+            wait.last_try = now;
+        }
+    }
 }
 
 impl Preflight {
@@ -59,8 +66,7 @@ impl Preflight {
 
     /// Why a failback has to wait. A payload that is down is not kept for its Jobs.
     pub(super) async fn wait_for_jobs(&self, wait: &mut JobWait) -> Option<String> {
-        let serving = self.checks.progress.borrow().serving.clone();
-        if serving.observed && !serving.available {
+        if self.is_down() {
             return None;
         }
         let running = match self.running_jobs().await {
@@ -94,5 +100,13 @@ mod tests {
         assert!(holds(2, 660), "another lead");
         assert!(holds(2, 86_400), "another failback");
         assert!(!JobWait::default().holds(Term(1), Duration::ZERO, start));
+    }
+
+    #[test]
+    fn waiting_for_other_fleets_does_not_restart_the_wait() {
+        let (mut wait, start) = (JobWait::default(), Instant::now());
+        assert!(wait.holds(Term(1), DEFAULT_WAIT, start));
+        (1..600).for_each(|seconds| wait.keep(start + Duration::from_secs(seconds)));
+        assert!(!wait.holds(Term(1), DEFAULT_WAIT, start + DEFAULT_WAIT));
     }
 }

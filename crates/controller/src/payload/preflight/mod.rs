@@ -103,6 +103,11 @@ impl Preflight {
         self.checks.node.tell(Command::Election(ElectionInput::Preflight(input))).await;
     }
 
+    fn is_down(&self) -> bool {
+        let serving = &self.checks.progress.borrow().serving;
+        serving.observed && !serving.available
+    }
+
     fn target(&self) -> Target {
         self.targets.borrow().clone()
     }

@@ -8,7 +8,7 @@ use flagship_node::{
     NodeEvent, PREFLIGHT_TIMEOUT, PreflightEvent, PreflightInput, PreflightMessage, ResignReason, Verdict,
 };
 use flagship_payload::{Check, IGNORE_PREFLIGHT_ANNOTATION};
-use flagship_types::parse_duration;
+use flagship_types::{Role, parse_duration};
 use kube::ResourceExt;
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
@@ -18,6 +18,7 @@ use super::jobs::{DEFAULT_WAIT, JobWait};
 use super::{Preflight, next_event};
 use crate::api::annotations::priority;
 use crate::api::happenings::{Happening, Teller};
+use crate::daemon::failbacks::AT_ONCE;
 use crate::daemon::tasks::{AbortOnDrop, tell};
 use crate::payload::progress::{Progress, Validity};
 use crate::payload::step::Steps;
@@ -95,8 +96,31 @@ impl Preflight {
         // By successor: retries must not flood the history.
         let mut reported = BTreeMap::new();
         let (mut job_wait, mut reported_wait) = (JobWait::default(), None);
+        // A failback that passed keeps its turn until the payload has stopped here.
+        let (mut stopping, mut postponed_in) = (None, None);
         loop {
-            let PreflightEvent::Needed { id, to, reason } = next_event(&mut events).await else { continue };
+            let event = tokio::select! {
+                event = next_event(&mut events) => event,
+                () = self.until_released(), if stopping.is_some() => {
+                    stopping = None;
+                    continue;
+                }
+            };
+            let PreflightEvent::Needed { id, to, reason } = event else { continue };
+            stopping = None;
+            let failbacks = &self.checks.context.failbacks;
+            let turn = (reason == ResignReason::Handover).then(|| failbacks.try_begin(self.is_down()));
+            if matches!(turn, Some(None)) {
+                job_wait.keep(Instant::now());
+                let term = Some(self.checks.node.snapshot().term);
+                if std::mem::replace(&mut postponed_in, term) != term {
+                    let note =
+                        format!("the failback to {to} waits for other fleets: {AT_ONCE} move at a time");
+                    happenings.tell(Happening::normal("FailbackQueued", note).event_only());
+                }
+                self.submit(PreflightInput::Postponed { id }).await;
+                continue;
+            }
             let result = self.run(&to, reason, Instant::now() + PREFLIGHT_TIMEOUT).await;
             // Last, so that no Job starts during the other checks, and only a failback that could happen waits.
             if reason == ResignReason::Handover
@@ -112,7 +136,7 @@ impl Preflight {
             match &result {
                 Ok(warnings) => {
                     reported.clear();
-                    reported_wait = None;
+                    (reported_wait, stopping) = (None, turn.flatten());
                     if !warnings.is_empty() {
                         happenings
                             .tell(Happening::warning("PreflightWarning", warnings.join("; ")).event_only());
@@ -127,6 +151,13 @@ impl Preflight {
             }
             self.submit(PreflightInput::Done { id, refusal: result.err() }).await;
         }
+    }
+
+    async fn until_released(&self) {
+        let node = &self.checks.node;
+        let mut changed = node.changed();
+        let holds = || matches!(node.snapshot().role, Role::Leader | Role::Stopping);
+        while holds() && changed.changed().await.is_ok() {}
     }
 
     async fn answer(&self, mut events: broadcast::Receiver<NodeEvent>, progress: watch::Receiver<Progress>) {
