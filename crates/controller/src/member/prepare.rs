@@ -177,7 +177,8 @@ impl Session {
             finalizer::remove(&self.api, &self.caller, &object).await.map_err(PrepareError::Finalizer)?;
             return Ok(Prepared::Done);
         }
-        let status = self.open_status().await?;
+        // One read serves all below: a replica that takes over prepares all members at once, against the fleets' leases.
+        let (status, mut stored) = self.open_status_once().await?;
         if pivot::is_moved_away(&object) {
             // A new node would contest the name with the copy.
             return Ok(Prepared::Leftovers);
@@ -195,7 +196,9 @@ impl Session {
             }
         };
         // The watch may be behind, and only a scoped fleet needs the stored name.
-        let stored = if settings.callsign.is_scoped() { Some(status.read().await?) } else { None };
+        if stored.is_none() && settings.callsign.is_scoped() {
+            stored = Some(status.read().await?);
+        }
         let cluster = match self.context.cluster_name(&object, &settings.callsign, stored.as_ref()) {
             Ok(cluster) => cluster,
             Err(error) => {
@@ -213,7 +216,11 @@ impl Session {
         let mut start = match self.unused.take() {
             Some(start) => start,
             None => {
-                let stored = status.read().await?;
+                // While the finalizer was added, a restore may have written the status.
+                let stored = match stored.filter(|_| finalizer::is_set(&object)) {
+                    Some(stored) => stored,
+                    None => status.read().await?,
+                };
                 if stored.object_uid.as_ref().is_some_and(|uid| *uid != self.identity.uid) {
                     self.history.tell(Happening::warning("RecordOfAnother", OF_ANOTHER));
                     status.change(memory::forget).await?;

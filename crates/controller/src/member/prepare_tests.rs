@@ -57,6 +57,19 @@ async fn a_namespace_without_rights_is_shown_with_the_command_that_gives_them() 
     assert!(events[0].1["note"].as_str().unwrap().ends_with(COMMAND), "{events:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_member_that_is_taken_over_reads_its_status_once() {
+    let (requests, mut known) = (Arc::default(), (*object(9990, 1)).clone());
+    known.metadata.finalizers = Some(vec![flagship_k8s_api::FINALIZER.into()]);
+    let Bench { mut session, object, .. } = bench_over(without_edit(&requests));
+    object.send_replace(Arc::new(known));
+    session.prepare().await;
+    let requests = requests.lock().unwrap();
+    let own = requests.iter().filter(|(what, _)| what.contains("/multiclusters/"));
+    let verbs: Vec<_> = own.filter_map(|(what, _)| what.split(' ').next()).take(2).collect();
+    assert_eq!(verbs, ["GET", "PATCH"]);
+}
+
 #[test]
 fn the_command_names_who_was_refused() {
     assert_eq!(subject("User \"system:serviceaccount:mine:daemon\" cannot"), "--serviceaccount=mine:daemon");

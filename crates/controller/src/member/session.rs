@@ -307,8 +307,15 @@ impl Session {
     }
 
     pub(crate) async fn open_status(&mut self) -> Result<StatusHandle, WriteError> {
+        Ok(self.open_status_once().await?.0)
+    }
+
+    /// The same, and what the status says if it was read for that just now.
+    pub(crate) async fn open_status_once(
+        &mut self,
+    ) -> Result<(StatusHandle, Option<MultiClusterStatus>), WriteError> {
         if let Some(status) = &self.status {
-            return Ok(status.clone());
+            return Ok((status.clone(), None));
         }
         let Identity { name, uid, .. } = &self.identity;
         let holder = &self.context.options.holder;
@@ -319,7 +326,7 @@ impl Session {
         self.history.restore(&status);
         self.ends.usurper = handle.usurper();
         self.status = Some(handle.clone());
-        Ok(handle)
+        Ok((handle, Some(status)))
     }
 
     /// What the status says now.
