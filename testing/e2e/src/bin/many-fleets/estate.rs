@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use clusters::daemon::Flagship;
+use clusters::daemon::{Daemon, Flagship};
 use clusters::fleet::{Fleet, Layout, two_members};
 use clusters::harness::Harness;
 use clusters::witness::WitnessPlan;
@@ -135,6 +135,16 @@ impl Estate {
         Ok(())
     }
 
+    /// The replica in the leader's cluster that serves the most members.
+    pub(crate) async fn acting_replica(&self) -> Result<&Daemon> {
+        let statuses = self.statuses(LEADER).await?;
+        let members = |daemon: &&Daemon| {
+            let serves = |status: &&Value| daemon.pod().is_some_and(|pod| status["holder"] == pod.name());
+            statuses.iter().filter(serves).count()
+        };
+        self.fleet.member(LEADER)?.daemons().max_by_key(members).context("no replica")
+    }
+
     /// The shortest worst case that a standby announces, in seconds.
     pub(crate) async fn announced_failover(&self) -> Result<u64> {
         let statuses = self.statuses(STANDBY).await?;
@@ -215,7 +225,8 @@ fn binding(namespace: &str, daemon_namespace: &str) -> Value {
 }
 
 fn payload(name: &str, namespace: &str) -> [Value; 4] {
-    let (metadata, labels) = (json!({"name": name, "namespace": namespace}), json!({"app": name}));
+    let labels = json!({"app": name});
+    let metadata = json!({"name": name, "namespace": namespace, "labels": labels});
     let container = json!({"name": "web", "image": "web:1", "resources": {"requests": {"cpu": "10m"}}});
     let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [container]}});
     [

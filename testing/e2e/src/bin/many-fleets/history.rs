@@ -33,10 +33,12 @@ pub(crate) struct History(Arc<Mutex<Vec<Entry>>>);
 impl History {
     pub(crate) async fn follow(fleet: &Fleet) -> Result<Self> {
         let history = Self::default();
+        // Not the objects that kubectl creates for comparison.
+        let payloads = Config::default().labels("app=web");
         for member in &fleet.members {
             let client = Client::try_from(member.cluster.watch_config().await?)?;
             let deployments =
-                watcher(Api::<Deployment>::all(client.clone()), Config::default()).default_backoff();
+                watcher(Api::<Deployment>::all(client.clone()), payloads.clone()).default_backoff();
             let mut known = BTreeSet::new();
             let created = deployments.applied_objects().map(move |deployment| {
                 let deployment = deployment.ok().filter(|one| known.insert(one.uid()))?;
@@ -44,7 +46,7 @@ impl History {
             });
             let mut known = BTreeSet::new();
             let pods =
-                watcher(Api::<Pod>::all(client), Config::default()).default_backoff().map(move |event| {
+                watcher(Api::<Pod>::all(client), payloads.clone()).default_backoff().map(move |event| {
                     match event {
                         Ok(Event::Delete(pod)) => Some((Change::PodDeleted, pod.namespace()?)),
                         Ok(Event::Apply(pod) | Event::InitApply(pod)) if known.insert(pod.uid()) => {

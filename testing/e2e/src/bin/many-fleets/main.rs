@@ -96,6 +96,7 @@ async fn measure(arguments: &Arguments, estate: &Estate) -> Result<usize> {
         Ok(())
     })
     .await?;
+    harm += undisturbed(estate, "acting replica killed", crash(estate, arguments)).await?;
     println!("check -A: {:.1} s", estate.check().await?.as_secs_f64());
     if arguments.quorum {
         harm += undisturbed(estate, "5 s of packet loss", async {
@@ -168,6 +169,20 @@ async fn undisturbed(estate: &Estate, what: &str, work: impl Future<Output = Res
     let started = estate.history.first(began, STANDBY, Change::DeploymentCreated).len();
     println!("{what}: {stopped} payloads stopped, {started} started elsewhere");
     Ok(stopped + started)
+}
+
+async fn crash(estate: &Estate, arguments: &Arguments) -> Result<()> {
+    let (member, acting) = (estate.fleet.member(LEADER)?, estate.acting_replica().await?);
+    let take_over = async {
+        acting.kill(&member.cluster).await?;
+        sleep(AFTERMATH).await;
+        acting.start_again(&member.cluster).await
+    };
+    let (usage, restarted) = Usage::during(&[member], take_over).await?;
+    list_requests(&usage, arguments);
+    restarted?;
+    sleep(AFTERMATH).await;
+    Ok(())
 }
 
 async fn roll_out(estate: &Estate, build: &Flagship) -> Result<()> {
