@@ -4,6 +4,7 @@
 use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, anyhow, bail};
 
@@ -91,7 +92,7 @@ fn run_test_inside(name: &str) -> Result<()> {
              kernel.apparmor_restrict_unprivileged_userns=0), or run as root outside of a container"
         )
     })?;
-    let daemon = prepare()?;
+    let daemon = prepare_once()?;
     let _turn = turns::take()?;
     let path = path_of(name)?;
     let mut command = inner(flags, &daemon, name)?;
@@ -131,6 +132,14 @@ fn path_of(name: &str) -> Result<String> {
         [path] => Ok((*path).to_owned()),
         found => bail!("{name} has to be the name of one test function, and is that of {}", found.len()),
     }
+}
+
+/// Asking cargo again takes each test seconds.
+fn prepare_once() -> Result<Flagship> {
+    static PREPARED: Mutex<Option<Flagship>> = Mutex::new(None);
+    let mut prepared = PREPARED.lock().unwrap_or_else(PoisonError::into_inner);
+    let daemon = prepared.take().map_or_else(prepare, Ok)?;
+    Ok(prepared.insert(daemon).clone())
 }
 
 /// Builds what is needed while there is a network, and returns the daemon's path for the inner program.

@@ -70,7 +70,8 @@ async fn no_command_reports_all_well_in_trouble() {
         (|_, standby| has_expired_lease(standby), "the status of sheffield is stale"),
         (|leader, _| has_leases(leader, &json!([])), "the status of newyork is stale"),
     ];
-    for (change, expected) in cases {
+    // Together: each command waits seconds for a stale status.
+    let check = async |(change, expected): (Change, &str)| {
         let fleet = after(change).await;
         for command in [&["status", "--fail-on-trouble"][..], &["explain"], &["check"]] {
             let (exit, text) = run(&fleet, command).await;
@@ -80,7 +81,8 @@ async fn no_command_reports_all_well_in_trouble() {
             );
         }
         assert_eq!(run(&fleet, &["status"]).await.0, Exit::Success, "scripts rely on this");
-    }
+    };
+    futures::future::join_all(cases.map(check)).await;
 }
 
 #[tokio::test]

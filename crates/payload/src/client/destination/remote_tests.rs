@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex as Shared;
+use std::time::Duration;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -39,7 +40,11 @@ fn home(keys: &Keys) -> Client {
             }
         };
         let (status, body) = (answer.0, Body::from(answer.1.to_string().into_bytes()));
-        async move { Ok::<_, tower::BoxError>(Response::builder().status(status).body(body).unwrap()) }
+        async move {
+            // Long enough for a test to pause a request while it reads the Secret.
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            Ok::<_, tower::BoxError>(Response::builder().status(status).body(body).unwrap())
+        }
     });
     Client::new(service, "default")
 }
