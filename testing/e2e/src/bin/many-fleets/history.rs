@@ -70,15 +70,34 @@ impl History {
         Ok(history)
     }
 
-    /// The fleets that moved since then and were created before their old pod was gone, or whose old pod was replaced.
-    pub(crate) fn ran_twice(&self, since: Instant, from: &str, to: &str) -> usize {
-        let (gone, replaced) =
-            (self.first(since, from, Change::PodDeleted), self.first(since, from, Change::PodCreated));
+    /// The fleets that moved since then and had a pod in the old cluster at or after their creation in the new one.
+    pub(crate) fn ran_twice(&self, since: Instant, from: &str, to: &str) -> Vec<String> {
         let created = self.first(since, to, Change::DeploymentCreated);
-        let overlaps = |(fleet, at): &(&String, &Duration)| {
-            replaced.contains_key(*fleet) || gone.get(*fleet).is_none_or(|gone| gone > *at)
+        let overlaps = |(fleet, after): &(String, Duration)| {
+            let changes = self.pod_changes(from, Some(fleet));
+            balance(&changes) > 0 || changes.iter().any(|(at, _)| *at >= since + *after)
         };
-        created.iter().filter(overlaps).count()
+        created.into_iter().filter(overlaps).map(|(fleet, _)| fleet).collect()
+    }
+
+    /// How long after `since` the last pod of that cluster went; `None` while there is one. A ReplicaSet may replace a pod
+    /// during a stop.
+    pub(crate) fn emptied(&self, since: Instant, cluster: &str) -> Option<Duration> {
+        let changes = self.pod_changes(cluster, None);
+        changes.last().filter(|_| balance(&changes) == 0).map(|(at, _)| at.saturating_duration_since(since))
+    }
+
+    /// When pods came (1) and went (-1), in one namespace or in all.
+    fn pod_changes(&self, cluster: &str, namespace: Option<&str>) -> Vec<(Instant, i32)> {
+        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let here = entries.iter().filter(|one| one.cluster == cluster);
+        here.filter(|one| namespace.is_none_or(|namespace| one.namespace == namespace))
+            .filter_map(|one| match one.change {
+                Change::PodCreated => Some((one.at, 1)),
+                Change::PodDeleted => Some((one.at, -1)),
+                Change::DeploymentCreated => None,
+            })
+            .collect()
     }
 
     /// By namespace: how long after `since` this first happened.
@@ -90,4 +109,8 @@ impl History {
             .filter(|one| one.at >= since && one.cluster == cluster && one.change == change);
         matching.map(|one| (one.namespace.clone(), one.at - since)).collect()
     }
+}
+
+fn balance(changes: &[(Instant, i32)]) -> i32 {
+    changes.iter().map(|(_, change)| change).sum()
 }

@@ -26,6 +26,7 @@ use crate::usage::Usage;
 const MIN_READY: Duration = Duration::from_secs(10);
 /// Longer than a lost lease needs to show as a deleted pod.
 const AFTERMATH: Duration = Duration::from_secs(15);
+const REPLACED_WITHIN: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -138,13 +139,13 @@ async fn fail_back(estate: &Estate) -> Result<usize> {
     let gaps = created.iter().filter_map(|(fleet, at)| Some(at.saturating_sub(*gone.get(fleet)?)));
     let twice = estate.history.ran_twice(began, STANDBY, LEADER);
     println!(
-        "site back: last payload created after {:.0} s; one was absent for {:.1} s; {twice} ran twice",
+        "site back: last payload created after {:.0} s; one was absent for {:.1} s; ran twice: {twice:?}",
         created.values().max().map_or(f64::NAN, Duration::as_secs_f64),
         gaps.max().unwrap_or_default().as_secs_f64()
     );
     estate.until_quiet(LEADER).await?;
     estate.until_quiet(STANDBY).await?;
-    Ok(twice)
+    Ok(twice.len())
 }
 
 /// Fails unless one more fleet starts in the processes that run.
@@ -202,12 +203,12 @@ async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
     let announced = estate.announced_failover().await?;
     let fail_over = async {
         let cut = estate.fleet.cut_off(LEADER).await?;
-        let (gone, created) = (
-            || estate.history.first(cut, LEADER, Change::PodDeleted),
-            || estate.history.first(cut, STANDBY, Change::DeploymentCreated),
-        );
+        let created = || estate.history.first(cut, STANDBY, Change::DeploymentCreated);
         if arguments.quorum {
-            while gone().len() < arguments.fleets && cut.elapsed() < LIMIT {
+            // A pod that a ReplicaSet replaced appears a moment after the last one went.
+            let is_empty =
+                || estate.history.emptied(cut, LEADER).is_some_and(|at| cut.elapsed() > at + REPLACED_WITHIN);
+            while !is_empty() && cut.elapsed() < LIMIT {
                 sleep(POLL).await;
             }
         }
@@ -217,11 +218,11 @@ async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
             ensure!(cut.elapsed() < LIMIT, "only {} payloads were created after {LIMIT:?}", created().len());
             sleep(POLL).await;
         }
-        Ok((cut, created(), gone()))
+        Ok((cut, created()))
     };
     let (usage, failed_over) = Usage::during(&[estate.fleet.member(STANDBY)?], fail_over).await?;
     list_requests(&usage, arguments);
-    let (cut, created, gone) = failed_over?;
+    let (cut, created) = failed_over?;
     let seconds = |after: Option<&Duration>| after.map_or(f64::NAN, Duration::as_secs_f64);
     let (first, last) = (seconds(created.values().min()), seconds(created.values().max()));
     println!(
@@ -229,14 +230,15 @@ async fn lose_leader(estate: &Estate, arguments: &Arguments) -> Result<usize> {
     );
     // kubectl gets an API server that has caught up.
     estate.until_quiet(STANDBY).await?;
-    let mut twice = 0;
+    let mut twice = Vec::new();
     if arguments.quorum {
         twice = estate.history.ran_twice(cut, LEADER, STANDBY);
-        println!("last old pod gone after {:.1} s; {twice} payloads ran twice", seconds(gone.values().max()));
+        let gone = seconds(estate.history.emptied(cut, LEADER).as_ref());
+        println!("last old pod gone after {gone:.1} s; ran twice: {twice:?}");
     }
     println!(
         "kubectl apply --server-side of as many objects: {:.1} s",
         estate.apply_by_kubectl().await?.as_secs_f64()
     );
-    Ok(twice)
+    Ok(twice.len())
 }
