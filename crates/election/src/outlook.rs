@@ -13,6 +13,9 @@ use crate::state::peer::Peer;
 /// The longest that repeated splits may stretch the restart grace.
 const MAX_GRACE: Duration = Duration::from_secs(60);
 
+/// The most that a peer can add to its restart grace: as long as an announced absence (M7).
+const MAX_TAKEOVER: Duration = Duration::from_secs(60);
+
 /// How the lead looks from here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outlook {
@@ -47,9 +50,13 @@ impl Election {
             return Outlook::Held(holder.name().clone());
         }
         let down = others().filter(|p| p.view.presence == Presence::Down && holds(p));
-        let grace = self.restart_grace();
-        let ends = |exited| if self.has(PlantedBug::GraceNeverEnds) { self.now } else { exited } + grace;
-        let until = down.filter_map(|p| Some(ends(p.grace_began()?))).filter(|until| *until > self.now).max();
+        let start = |began| if self.has(PlantedBug::GraceNeverEnds) { self.now } else { began };
+        let ends = |p: &Peer| {
+            // Only a cluster that still answers gets the added time: a lost one is replaced as fast as ever.
+            let added = p.metadata().filter(|_| p.exited_at.is_some()).map_or(0, |m| m.takeover_seconds);
+            Some(start(p.grace_began()?) + self.restart_grace_with(added))
+        };
+        let until = down.filter_map(ends).filter(|until| *until > self.now).max();
         if let Some(until) = until {
             return Outlook::Grace(until);
         }
@@ -73,6 +80,20 @@ impl Election {
     pub fn restart_grace(&self) -> Duration {
         let grace = self.config().restart_grace;
         grace.saturating_mul(self.caution()).min(MAX_GRACE.max(grace))
+    }
+
+    /// The longest restart grace of the leader. `own` is what this member advertises, in case that is itself.
+    pub fn leader_restart_grace(&self, own: u8) -> Duration {
+        let leader = self.followed.leader.as_ref().and_then(|leader| self.peers.get(leader));
+        self.restart_grace_with(leader.and_then(Peer::metadata).map_or(own, |m| m.takeover_seconds))
+    }
+
+    fn restart_grace_with(&self, takeover_seconds: u8) -> Duration {
+        let grace = self.restart_grace();
+        if grace.is_zero() {
+            return grace;
+        }
+        grace.saturating_add(Duration::from_secs(takeover_seconds.into()).min(MAX_TAKEOVER))
     }
 
     pub(crate) fn is_healthy(&self) -> bool {

@@ -76,7 +76,7 @@ impl Election {
                 Some(Waiting::Refused { by: holder, because: because.clone(), minutes })
             }
             Outlook::Held(holder) => Some(Waiting::Holder(holder)),
-            Outlook::Grace(_) => Some(Waiting::RestartGrace(self.restart_grace())),
+            Outlook::Grace(_) => Some(Waiting::RestartGrace(self.leader_restart_grace(0))),
             Outlook::Reserved(successor, _) => Some(Waiting::Successor(successor)),
             Outlook::Vacant => Some(self.vacant_waits_for()),
         }

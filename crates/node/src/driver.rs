@@ -175,6 +175,7 @@ impl Driver {
             Command::HeldUntil(until) => machine.held_until(until),
             Command::StandbyReplica(waits) => machine.standby_replica(waits, now),
             Command::PayloadUnready(unready) => machine.payload_unready(unready, now),
+            Command::TakeoverSeconds(seconds) => machine.takeover_seconds(seconds, now),
             Command::Away(grace) => machine.away(grace, now),
             Command::Leave => machine.leave(now),
             Command::Permit { purpose, reply } => {

@@ -42,6 +42,8 @@ pub enum Command {
     StandbyReplica(bool),
     /// Whether the payload serves but is not ready.
     PayloadUnready(bool),
+    /// How much longer than the restart grace the next process of this daemon needs.
+    TakeoverSeconds(u8),
     /// Announce an absence to everyone; the payload runs on.
     Away(Duration),
     /// Leave the fleet for good.

@@ -331,6 +331,13 @@ impl Machine {
         self.settle(now);
     }
 
+    /// Advertises how much longer than the restart grace the next process of this daemon needs (E21).
+    pub fn takeover_seconds(&mut self, seconds: u8, now: Instant) {
+        self.metadata.takeover_seconds = seconds;
+        self.publish_in_turn(true, now);
+        self.settle(now);
+    }
+
     /// How many votes were not sent because another process may vote as this member.
     pub fn votes_withheld(&self) -> u64 {
         self.votes_withheld

@@ -39,7 +39,7 @@ impl Machine {
             quorum: self.election.is_bound_by_quorum(),
             stop_grace: self.election.stop_grace(),
             renewed_at: self.election.renewed_at(),
-            restart_grace: self.election.restart_grace(),
+            restart_grace: self.election.leader_restart_grace(self.metadata.takeover_seconds),
             silence_floor: self.silence_floor_in_force(),
             config_conflict: self
                 .election

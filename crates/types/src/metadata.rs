@@ -97,6 +97,8 @@ pub struct Metadata {
     pub standby_replica: bool,
     /// Its payload serves but is not ready, as during a rollout.
     pub payload_unready: bool,
+    /// How much longer than the restart grace the next process of its daemon needs, because it has many members to start.
+    pub takeover_seconds: u8,
 }
 
 /// After so many failed leads in a row, a member no longer takes the lead by rank: each try stops a serving payload.

@@ -62,7 +62,7 @@ fn metadata() -> impl Strategy<Value = Metadata> {
         Role::Stopping,
     ]);
     let flags = any::<[bool; 11]>();
-    let numbers = (any::<i64>(), any::<u64>(), any::<u64>(), any::<u64>());
+    let numbers = (any::<i64>(), any::<u64>(), any::<u64>(), any::<u64>(), any::<u8>());
     (option::of(address()), option::of(name()), role, flags, numbers).prop_map(
         |(
             address,
@@ -81,7 +81,7 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                 standby_replica,
                 payload_unready,
             ],
-            (rank, term, config, promoted),
+            (rank, term, config, promoted, takeover_seconds),
         )| {
             Metadata {
                 address,
@@ -98,6 +98,7 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                 promoted: Term(promoted),
                 standby_replica,
                 payload_unready,
+                takeover_seconds,
             }
         },
     )

@@ -26,7 +26,7 @@ use crate::member::departure::{Departure, Why, can_hand_over};
 use crate::member::ends::End;
 use crate::member::gate_timeout::GateTimer;
 use crate::member::leave::{CANNOT_ORPHAN, Removal, removal};
-use crate::member::node_config::{Change, change, runs_under_a_lease};
+use crate::member::node_config::{Change, change, runs_under_a_lease, takeover_seconds};
 use crate::member::orders::Orders;
 use crate::member::pivot;
 use crate::member::probation::Probation;
@@ -81,6 +81,7 @@ struct Noted {
     health: Option<Health>,
     diagnosis: Diagnosis,
     standby_replica: bool,
+    takeover_seconds: u8,
     payload_unready: bool,
     api_down: bool,
     stopping: Option<Term>,
@@ -224,6 +225,10 @@ impl Session {
         );
         if std::mem::replace(&mut noted.standby_replica, waits) != waits {
             member.node.tell(Command::StandbyReplica(waits)).await;
+        }
+        let takeover = takeover_seconds(self.context.api.member(&self.identity.owner()).others().0 + 1);
+        if std::mem::replace(&mut noted.takeover_seconds, takeover) != takeover {
+            member.node.tell(Command::TakeoverSeconds(takeover)).await;
         }
         let unready = progress.serving.available && !progress.ready;
         if std::mem::replace(&mut noted.payload_unready, unready) != unready {

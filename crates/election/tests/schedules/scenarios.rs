@@ -101,6 +101,37 @@ fn restart_within_the_grace_moves_nothing() {
     assert_eq!(f.nodes[&name("sheffield")].core.as_ref().unwrap().term(), Term(2));
 }
 
+/// sheffield leads, and advertises this.
+fn crowded(takeover_seconds: u8) -> Fleet {
+    let mut f = pair();
+    f.nodes.get_mut(&name("sheffield")).unwrap().takeover_seconds = takeover_seconds;
+    f.crash("sheffield");
+    f.start("sheffield");
+    f.run(secs(10));
+    f
+}
+
+#[test]
+fn a_daemon_with_many_members_gets_longer_to_restart_and_a_lost_cluster_does_not() {
+    let mut f = crowded(16);
+    let before = created(&f);
+    f.crash("sheffield");
+    f.run(secs(17));
+    f.start("sheffield");
+    f.run(secs(10));
+    settled(&mut f, "sheffield");
+    assert_eq!(created(&f), before);
+
+    let takes_over =
+        |f: &mut Fleet| f.until(secs(70), "newyork takes over", |f| f.running().contains(&"newyork"));
+    let mut f = crowded(u8::MAX);
+    f.crash("sheffield");
+    assert!((secs(60)..secs(65)).contains(&takes_over(&mut f)));
+    let mut f = crowded(16);
+    f.cut("sheffield", "newyork");
+    assert!(takes_over(&mut f) < secs(10));
+}
+
 #[test]
 fn standby_restart_moves_nothing() {
     let mut f = pair();

@@ -719,6 +719,9 @@ pub struct Metadata {
     /// Its payload serves but is not ready, as during a rollout.
     #[prost(bool, tag = "14")]
     pub payload_unready: bool,
+    /// How much longer than the restart grace the next process of its daemon needs. An older peer does not say so.
+    #[prost(uint32, tag = "15")]
+    pub takeover_seconds: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Health {

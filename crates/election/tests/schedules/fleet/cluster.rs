@@ -25,6 +25,7 @@ pub struct Node {
     /// Which process.
     pub life: u64,
     pub frozen: bool,
+    pub takeover_seconds: u8,
     pub api: bool,
     pub valid: bool,
     pub gates: bool,
@@ -61,6 +62,7 @@ impl Node {
             core: None,
             life: 0,
             frozen: false,
+            takeover_seconds: 0,
             api: true,
             valid: true,
             gates: true,
@@ -160,6 +162,7 @@ impl Node {
             promoted: summary.promoted,
             standby_replica: false,
             payload_unready: false,
+            takeover_seconds: self.takeover_seconds,
         })
     }
 }
