@@ -117,7 +117,8 @@ fn run(name: &str, cases: &[Case]) {
         let harness = clusters::harness::Harness::open(scratch.path(), clusters::network::Mode::Namespaces)?;
         let options = clusters::cluster::Options::new("payload", std::net::Ipv4Addr::new(172, 18, 100, 150));
         let cluster = harness.start(options).await?;
-        let client = cluster.client().await?;
+        // As in the daemon, calls have their own timeout: that of the socket also hits a pooled connection as it is reused.
+        let client = kube::Client::try_from(cluster.watch_config().await?)?;
         for (path, case) in cases {
             eprintln!("case {path}");
             case(&client).await;
