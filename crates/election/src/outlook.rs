@@ -52,7 +52,7 @@ impl Election {
         let down = others().filter(|p| p.view.presence == Presence::Down && holds(p));
         let start = |began| if self.has(PlantedBug::GraceNeverEnds) { self.now } else { began };
         let ends = |p: &Peer| {
-            // Only a cluster that still answers gets the added time: a lost one is replaced as fast as ever.
+            // Only a cluster that has answered since its daemon ended gets the added time, not one that was lost at once.
             let added = p.metadata().filter(|_| p.exited_at.is_some()).map_or(0, |m| m.takeover_seconds);
             Some(start(p.grace_began()?) + self.restart_grace_with(added))
         };
