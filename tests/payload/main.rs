@@ -118,7 +118,7 @@ fn run(name: &str, cases: &[Case]) {
         let options = clusters::cluster::Options::new("payload", std::net::Ipv4Addr::new(172, 18, 100, 150));
         let cluster = harness.start(options).await?;
         // As in the daemon, calls have their own timeout: that of the socket also hits a pooled connection as it is reused.
-        let client = kube::Client::try_from(cluster.watch_config().await?)?;
+        let client = cluster.client_without_timeout().await?;
         for (path, case) in cases {
             eprintln!("case {path}");
             case(&client).await;

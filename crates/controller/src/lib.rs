@@ -97,6 +97,7 @@ mod member {
     pub(crate) mod serve;
     pub(crate) mod session;
     pub(crate) mod standby_trial;
+    pub(crate) mod status_pace;
     pub(crate) mod stored_inventory;
     pub(crate) mod vanished;
 }

@@ -51,11 +51,7 @@ impl Election {
         }
         let down = others().filter(|p| p.view.presence == Presence::Down && holds(p));
         let start = |began| if self.has(PlantedBug::GraceNeverEnds) { self.now } else { began };
-        let ends = |p: &Peer| {
-            // Only a cluster that has answered since its daemon ended gets the added time, not one that was lost at once.
-            let added = p.metadata().filter(|_| p.exited_at.is_some()).map_or(0, |m| m.takeover_seconds);
-            Some(start(p.grace_began()?) + self.restart_grace_with(added))
-        };
+        let ends = |p: &Peer| Some(start(p.grace_began()?) + self.restart_grace_of(p));
         let until = down.filter_map(ends).filter(|until| *until > self.now).max();
         if let Some(until) = until {
             return Outlook::Grace(until);
@@ -86,6 +82,12 @@ impl Election {
     pub fn leader_restart_grace(&self, own: u8) -> Duration {
         let leader = self.followed.leader.as_ref().and_then(|leader| self.peers.get(leader));
         self.restart_grace_with(leader.and_then(Peer::metadata).map_or(own, |m| m.takeover_seconds))
+    }
+
+    /// Only a cluster that has answered since its daemon ended gets the added time, not one that was lost at once.
+    pub(crate) fn restart_grace_of(&self, peer: &Peer) -> Duration {
+        let metadata = peer.metadata().filter(|_| peer.exited_at.is_some());
+        self.restart_grace_with(metadata.map_or(0, |m| m.takeover_seconds))
     }
 
     fn restart_grace_with(&self, takeover_seconds: u8) -> Duration {

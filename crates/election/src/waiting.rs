@@ -76,7 +76,11 @@ impl Election {
                 Some(Waiting::Refused { by: holder, because: because.clone(), minutes })
             }
             Outlook::Held(holder) => Some(Waiting::Holder(holder)),
-            Outlook::Grace(_) => Some(Waiting::RestartGrace(self.leader_restart_grace(0))),
+            Outlook::Grace(_) => {
+                let leader = self.followed.leader.as_ref().and_then(|leader| self.peers.get(leader));
+                let grace = leader.map_or(self.restart_grace(), |leader| self.restart_grace_of(leader));
+                Some(Waiting::RestartGrace(grace))
+            }
             Outlook::Reserved(successor, _) => Some(Waiting::Successor(successor)),
             Outlook::Vacant => Some(self.vacant_waits_for()),
         }

@@ -319,21 +319,21 @@ impl Machine {
 
     /// Advertises whether a second replica could take over from this process (E21).
     pub fn standby_replica(&mut self, waits: bool, now: Instant) {
-        self.metadata.standby_replica = waits;
-        self.publish_in_turn(true, now);
-        self.settle(now);
+        self.advertise(now, |metadata| metadata.standby_replica = waits);
     }
 
     /// Advertises whether the payload serves but is not ready, for the other members' metrics.
     pub fn payload_unready(&mut self, unready: bool, now: Instant) {
-        self.metadata.payload_unready = unready;
-        self.publish_in_turn(true, now);
-        self.settle(now);
+        self.advertise(now, |metadata| metadata.payload_unready = unready);
     }
 
     /// Advertises how much longer than the restart grace the next process of this daemon needs (E21).
     pub fn takeover_seconds(&mut self, seconds: u8, now: Instant) {
-        self.metadata.takeover_seconds = seconds;
+        self.advertise(now, |metadata| metadata.takeover_seconds = seconds);
+    }
+
+    fn advertise(&mut self, now: Instant, change: impl FnOnce(&mut Metadata)) {
+        change(&mut self.metadata);
         self.publish_in_turn(true, now);
         self.settle(now);
     }

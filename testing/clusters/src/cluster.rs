@@ -222,6 +222,14 @@ impl Cluster {
         self.config(None).await
     }
 
+    /// A client with all rights and no read timeout, for watches and for an API server that is kept busy.
+    ///
+    /// # Errors
+    /// If the kubeconfig is broken.
+    pub async fn client_without_timeout(&self) -> Result<Client> {
+        Ok(Client::try_from(self.watch_config().await?)?)
+    }
+
     async fn config(&self, read_timeout: Option<Duration>) -> Result<Config> {
         let document = serde_json::from_value(self.entry.document()).context("the admin's kubeconfig")?;
         let mut config =

@@ -32,15 +32,13 @@ use crate::member::pivot;
 use crate::member::probation::Probation;
 use crate::member::running::Member;
 use crate::member::session::Session;
+use crate::member::status_pace::{StatusPace, Wake};
 use crate::payload::gates::Gates;
 use crate::payload::progress::Target;
 use crate::replica::standby_lease::{self, StandbyReplica};
 
 /// Nobody announces that the API server does not answer, or that a time is over: it is looked at this often.
 const TICK: Duration = Duration::from_millis(500);
-/// With more than this many other members, the status is composed only every [`IDLE_SHOW`] while nothing happens.
-const FEW_OTHERS: usize = 8;
-const IDLE_SHOW: Duration = Duration::from_secs(2);
 
 /// How often settings that a new node could not start with are tried again: what is in the way may go by itself.
 const PROBE_AGAIN: Duration = Duration::from_secs(5);
@@ -96,9 +94,7 @@ struct Noted {
     /// The generation that no node could start with, and when that is tried again.
     refused: Option<(Option<i64>, Instant)>,
     name_in_use_since: Option<Instant>,
-    /// Only the tick has ended the last wait.
-    is_idle: bool,
-    shown_at: Option<Instant>,
+    status_pace: StatusPace,
     /// Ends when the namespace controller has taken the payload in the namespace of a deleted object over.
     namespace: Option<AbortOnDrop>,
     orders: Orders,
@@ -183,7 +179,10 @@ impl Session {
                     }
                 }
                 () = noted.orders.preflight_done() => self.object.mark_changed(),
-                event = member.events.recv() => self.heard(event),
+                event = member.events.recv() => {
+                    noted.status_pace.woken_by = Wake::Node;
+                    self.heard(event);
+                }
                 Some(happening) = member.happenings.recv() => self.history.tell(happening),
                 Ok(()) = directive.changed() => self.directed(&directive.borrow_and_update().clone(), &mut noted),
                 Ok(()) = member.progress.changed() => {}
@@ -193,9 +192,9 @@ impl Session {
                 Some(()) = OptionFuture::from(self.service.as_mut().map(ServiceWatch::changed)) => {
                     self.relocate(member).await;
                 }
-                Ok(()) = changed.changed() => {}
+                Ok(()) = changed.changed() => noted.status_pace.woken_by = Wake::Node,
                 _ = tick.tick() => {
-                    noted.is_idle = true;
+                    noted.status_pace.woken_by = Wake::Tick;
                     if noted.refused.is_some_and(|(_, again)| again <= Instant::now()) {
                         noted.refused = None;
                         self.object.mark_changed();
@@ -226,7 +225,8 @@ impl Session {
         if std::mem::replace(&mut noted.standby_replica, waits) != waits {
             member.node.tell(Command::StandbyReplica(waits)).await;
         }
-        let takeover = takeover_seconds(self.context.api.member(&self.identity.owner()).others().0 + 1);
+        let (others, _) = self.context.api.member(&self.identity.owner()).others();
+        let takeover = takeover_seconds(others + 1);
         if std::mem::replace(&mut noted.takeover_seconds, takeover) != takeover {
             member.node.tell(Command::TakeoverSeconds(takeover)).await;
         }
@@ -269,7 +269,7 @@ impl Session {
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
             member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
         }
-        if self.is_worth_showing(noted) {
+        if noted.status_pace.is_due(others) || over.is_some() {
             self.show(Some(member), self.shown_generation(member));
         }
         if over.is_none() && self.asks_for_its_name(snapshot.name_in_use, member, noted).await {
@@ -278,16 +278,6 @@ impl Session {
         // Whether the object may go also depends on other members, so that it is asked without an edit, too.
         let leaving = noted.departure.is_none() && finalizer::is_deleting(&self.object.borrow());
         if leaving { self.remove(member, noted).await } else { over }
-    }
-
-    fn is_worth_showing(&self, noted: &mut Noted) -> bool {
-        let may_skip = std::mem::take(&mut noted.is_idle)
-            && noted.shown_at.is_some_and(|at| at.elapsed() < IDLE_SHOW)
-            && self.context.api.member(&self.identity.owner()).others().0 > FEW_OTHERS;
-        if !may_skip {
-            noted.shown_at = Some(Instant::now());
-        }
-        !may_skip
     }
 
     /// Tells when the first gate closes, and when all are open again. Which ones are closed in between only the status

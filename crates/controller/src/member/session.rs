@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{Destination, MultiCluster, MultiClusterStatus};
-use flagship_node::NodeEvent;
+use flagship_node::{NodeEvent, State};
 use flagship_payload::{ApiError, Check, Cluster, Endings, IGNORE_PREFLIGHT_ANNOTATION, Inventory};
 use flagship_types::{Instant as BootInstant, MemberName, Term, parse_duration};
 use jiff::Timestamp;
@@ -297,6 +297,9 @@ impl Session {
     pub(crate) fn heard(&mut self, event: Result<NodeEvent, RecvError>) {
         match event {
             Ok(event) => {
+                if matches!(event, NodeEvent::Member { to: State::Suspect | State::Down, .. }) {
+                    self.context.api.note_lost_peer();
+                }
                 self.link_failures.hear(&event);
                 self.history.tell_node(&event);
             }

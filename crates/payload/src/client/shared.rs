@@ -42,6 +42,11 @@ impl SharedApi {
     pub fn member(&self, owner: &Owner) -> MemberApi {
         MemberApi { shared: Arc::clone(&self.0), member: owner.label().into() }
     }
+
+    /// A peer of some member has fallen silent. Slows [reports](Urgency::Report) while its links may be coming back.
+    pub fn note_lost_peer(&self) {
+        self.0.queue.note_lost_peer();
+    }
 }
 
 impl MemberApi {

@@ -179,8 +179,7 @@ impl Estate {
 
     async fn statuses(&self, cluster: &str) -> Result<Vec<Value>> {
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("kube-vip.io", "v1alpha1", "MultiCluster"));
-        // Without a read timeout: a hundred moves keep the API server busy.
-        let client = kube::Client::try_from(self.fleet.member(cluster)?.cluster.watch_config().await?)?;
+        let client = self.fleet.member(cluster)?.cluster.client_without_timeout().await?;
         let api: Api<DynamicObject> = Api::all_with(client, &kind);
         let objects = api.list(&ListParams::default()).await.context("list MultiClusters")?;
         Ok(objects.into_iter().map(|object| object.data["status"].clone()).collect())

@@ -11,7 +11,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{Config, Event, watcher};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, ResourceExt};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
@@ -36,7 +36,7 @@ impl History {
         // Not the objects that kubectl creates for comparison.
         let payloads = Config::default().labels("app=web");
         for member in &fleet.members {
-            let client = Client::try_from(member.cluster.watch_config().await?)?;
+            let client = member.cluster.client_without_timeout().await?;
             let deployments =
                 watcher(Api::<Deployment>::all(client.clone()), payloads.clone()).default_backoff();
             let mut known = BTreeSet::new();
