@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use flagship_k8s_api::{ConditionType, Drain, InventoryEntry, MultiClusterStatus, ObjectState, conditions};
+use flagship_node::State;
 use flagship_types::Role;
 use serde_json::{Map, Value};
 
@@ -23,6 +24,8 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
             status.serving.as_ref().is_some_and(|serving| serving.move_at.is_some()),
             // The next process would take a workload that is not listed for one that has never served.
             status.serving.as_ref().map_or(0, |serving| serving.workloads.len()),
+            // The next process dials these, and a vanished object's payload is stopped only if another member could start it.
+            status.members.iter().filter(|member| member.state != State::Left.as_str()).count(),
         )
     };
     if acted_on(old) != acted_on(&new) || !old.inventory.iter().map(id).eq(new.inventory.iter().map(id)) {
@@ -130,6 +133,16 @@ mod tests {
         assert!(is_only_for_people(&status("Applied", web("New")), status("Ready", web("Proven"))));
         assert!(!is_only_for_people(&status("Applied", json!([])), status("Applied", web("Proven"))));
         assert!(!is_only_for_people(&status("Deleting", web("New")), status("Applied", web("New"))));
+    }
+
+    #[test]
+    fn a_member_that_joins_or_leaves_is_not_paced_and_one_that_is_down_is() {
+        let with = |state: State| -> MultiClusterStatus {
+            serde_json::from_value(json!({"members": [{"name": "b", "state": state.as_str()}]})).unwrap()
+        };
+        assert!(is_only_for_people(&with(State::Alive), with(State::Down)));
+        assert!(!is_only_for_people(&MultiClusterStatus::default(), with(State::Alive)));
+        assert!(!is_only_for_people(&with(State::Alive), with(State::Left)));
     }
 
     #[test]

@@ -144,19 +144,28 @@ impl Session {
     }
 
     async fn reconcile_with(&mut self, member: &mut Member, mut noted: Noted) -> Outcome {
+        let outcome = self.until_outcome(member, &mut noted).await;
+        // The next process starts from the last status.
+        if noted.status_pace.is_stale() {
+            self.show(Some(member), self.shown_generation(member));
+        }
+        outcome
+    }
+
+    async fn until_outcome(&mut self, member: &mut Member, noted: &mut Noted) -> Outcome {
         let (mut changed, mut directive) = (member.node.changed(), member.node.directive());
         let mut tick = self.context.ticks(TICK);
         // What changed while it joined.
         self.object.mark_changed();
         directive.mark_changed();
         loop {
-            if let Some(outcome) = self.look(member, &mut noted).await {
+            if let Some(outcome) = self.look(member, noted).await {
                 return outcome;
             }
             tokio::select! {
                 biased;
                 end = self.ends.wait() => {
-                    if let Some(outcome) = self.interrupted(end, member, &mut noted).await {
+                    if let Some(outcome) = self.interrupted(end, member, noted).await {
                         return outcome;
                     }
                 }
@@ -174,7 +183,7 @@ impl Session {
                     if seen.is_err() {
                         return Outcome::Interrupted(End::Gone);
                     }
-                    if let Some(outcome) = self.edited(member, &mut noted).await {
+                    if let Some(outcome) = self.edited(member, noted).await {
                         return outcome;
                     }
                 }
@@ -184,7 +193,7 @@ impl Session {
                     self.heard(event);
                 }
                 Some(happening) = member.happenings.recv() => self.history.tell(happening),
-                Ok(()) = directive.changed() => self.directed(&directive.borrow_and_update().clone(), &mut noted),
+                Ok(()) = directive.changed() => self.directed(&directive.borrow_and_update().clone(), noted),
                 Ok(()) = member.progress.changed() => {}
                 Ok(()) = member.gates.changed() => {}
                 Ok(()) = member.traffic.changed() => {}
@@ -269,7 +278,7 @@ impl Session {
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
             member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
         }
-        if noted.status_pace.is_due(others) || over.is_some() {
+        if noted.status_pace.is_due(others) {
             self.show(Some(member), self.shown_generation(member));
         }
         if over.is_none() && self.asks_for_its_name(snapshot.name_in_use, member, noted).await {

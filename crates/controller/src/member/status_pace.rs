@@ -46,6 +46,10 @@ impl StatusPace {
         }
         is_due
     }
+
+    pub(crate) fn is_stale(&self) -> bool {
+        self.is_stale
+    }
 }
 
 #[cfg(test)]

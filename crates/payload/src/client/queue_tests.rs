@@ -1,4 +1,3 @@
-
 use futures::StreamExt;
 use futures::future::join_all;
 use tokio::time::sleep;
