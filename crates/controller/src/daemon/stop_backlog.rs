@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use crate::daemon::context::Context;
 
 /// Requests until a payload's pods are told to end: searches and records for the payload, a read and a delete for each object.
-const REQUESTS_PER_PAYLOAD: usize = 6;
+/// A record counts three times, as a status write costs the API server that much more.
+const REQUESTS_PER_PAYLOAD: usize = 10;
 const REQUESTS_PER_OBJECT: usize = 2;
 /// An API server is assumed to answer at least 125 requests a second.
 const PER_REQUEST: Duration = Duration::from_millis(8);
@@ -114,8 +115,8 @@ mod tests {
             let _counted: Vec<_> = (0..payloads).map(|_| Counted::new(backlog.clone(), objects)).collect();
             backlog.beyond(Duration::from_secs(stop_grace)).as_secs()
         };
-        assert_eq!([added(1, 3, 10), added(1, 3, 2), added(1, 247, 10), added(41, 3, 10)], [0; 4]);
-        assert_eq!([added(42, 3, 10), added(100, 3, 10), added(1, 1002, 10)], [4, 8, 16]);
+        assert_eq!([added(1, 3, 10), added(1, 3, 2), added(1, 245, 10), added(31, 3, 10)], [0; 4]);
+        assert_eq!([added(32, 3, 10), added(100, 3, 10), added(1, 1002, 10)], [4, 12, 16]);
         assert_eq!([added(100, 3, 30), added(0, 0, 10)], [0; 2]);
     }
 
