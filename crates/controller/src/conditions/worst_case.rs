@@ -22,7 +22,7 @@ const QUERY_EXTRA: Duration = Duration::from_millis(50);
 const ELECTION: Duration = Duration::from_secs(1);
 
 /// What each object of another fleet may take of the API server's time; its election counts as four objects.
-const PER_OBJECT: Duration = Duration::from_millis(25);
+const PER_OBJECT: Duration = Duration::from_millis(50);
 const OBJECTS_PER_ELECTION: usize = 4;
 
 /// What the time depends on.
@@ -80,10 +80,13 @@ fn crash(circumstances: Circumstances, config: &FleetConfig) -> Duration {
 }
 
 /// How long the daemon's other fleets, with this many objects, may be ahead in the request queue. It is rounded up to a
-/// power of two, so one more fleet seldom rewrites the status of all.
+/// power of two or three quarters of one, so one more fleet seldom rewrites the status of all.
 fn queueing((fleets, objects): (usize, usize)) -> Duration {
     let time = PER_OBJECT * u32::try_from(objects + fleets * OBJECTS_PER_ELECTION).unwrap_or(u32::MAX);
-    Duration::from_secs(if fleets == 0 { 0 } else { whole_seconds(time).next_power_of_two() })
+    let seconds = whole_seconds(time);
+    let step = seconds.next_power_of_two();
+    let rounded = if seconds <= step / 4 * 3 { step / 4 * 3 } else { step };
+    Duration::from_secs(if fleets == 0 { 0 } else { rounded })
 }
 
 /// Rounded up.
@@ -117,7 +120,7 @@ mod tests {
     fn other_fleets_add_their_objects_in_coarse_steps() {
         let added = [(0, 0), (1, 4), (9, 36), (99, 396), (100, 400), (2, 5000)]
             .map(|others| queueing(others).as_secs());
-        assert_eq!(added, [0, 1, 2, 32, 32, 128]);
+        assert_eq!(added, [0, 1, 4, 48, 48, 256]);
     }
 
     #[test]
