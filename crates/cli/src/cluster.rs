@@ -316,15 +316,30 @@ async fn cluster(
 }
 
 /// A second MultiCluster for a fleet that its cluster has already joined. It is no member, and the payload is not its own.
-pub(crate) fn is_refused_copy(object: &MultiCluster) -> bool {
+/// With member certificates that takes an original in another namespace: in the same one, this is another cluster's member,
+/// whose payload may have been restored with it.
+pub(crate) fn is_refused_copy<'a>(
+    object: &MultiCluster,
+    mut in_its_cluster: impl Iterator<Item = &'a MultiCluster>,
+) -> bool {
+    let is_original = |other: &MultiCluster| {
+        other.metadata.namespace != object.metadata.namespace
+            && other.fleet() == object.fleet()
+            && !is_callsign_taken(other)
+    };
+    is_callsign_taken(object) && (object.uses_cluster_identity() || in_its_cluster.any(is_original))
+}
+
+fn is_callsign_taken(object: &MultiCluster) -> bool {
     let stalled =
         object.status.as_ref().and_then(|status| conditions::get(&status.conditions, ConditionType::Stalled));
-    object.uses_cluster_identity() && stalled.is_some_and(|stalled| stalled.reason == "CallsignTaken")
+    stalled.is_some_and(|stalled| stalled.reason == "CallsignTaken")
 }
 
 /// The object's name in its fleet. The context stands in for a cluster name that no daemon has written yet.
 pub(crate) fn member_name<'a>(object: &'a MultiCluster, context: &'a str) -> &'a str {
-    let name = if is_refused_copy(object) { object.metadata.name.as_deref() } else { object.member_name() };
+    let is_copy = object.uses_cluster_identity() && is_callsign_taken(object);
+    let name = if is_copy { object.metadata.name.as_deref() } else { object.member_name() };
     name.unwrap_or(context)
 }
 

@@ -77,7 +77,7 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
         }
     }
     objects.sort_by(|one, other| one.fleet.cmp(&other.fleet));
-    let copies: Vec<_> = objects.extract_if(.., |one| is_refused_copy(&one.object)).collect();
+    let copies = take_refused_copies(&mut objects);
     let hints = Hints::new(&args.clusters);
     findings.extend(by_fleet(&copies, &hints, |copies| {
         copies.iter().flat_map(|copy| objects::state(copy, None)).collect()
@@ -100,6 +100,15 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     findings.extend(links.into_iter().chain(rights.into_iter().flatten()).chain(preflights));
     findings.extend(failover::check(&objects, &hints));
     findings.into_iter().map(|finding| finding.completed(&hints)).collect()
+}
+
+fn take_refused_copies(objects: &mut Vec<Located>) -> Vec<Located> {
+    let is_copy = |one: &Located| {
+        let in_its_cluster = objects.iter().filter(|other| other.context == one.context);
+        is_refused_copy(&one.object, in_its_cluster.map(|other| &other.object))
+    };
+    let mut are_copies = objects.iter().map(is_copy).collect::<Vec<_>>().into_iter();
+    objects.extract_if(.., |_| are_copies.next() == Some(true)).collect()
 }
 
 /// Checks each fleet of these sorted objects. Members with cluster identities have the same names in all fleets, so their

@@ -190,12 +190,15 @@ fn names(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
                     "{callsign}: two members are called {} ({} and {})",
                     one.name, other.context, one.context
                 );
+                // To delete the leader would stop the payload.
+                let leads = one.object.status.as_ref().is_some_and(|status| status.leading);
+                let spare = if leads { other } else { one };
                 let hint = match one.object.uses_cluster_identity() {
                     true if other.context == one.context => {
-                        format!("give one of them another callsign: {}", edit(one))
+                        format!("give one of them another callsign: {}", edit(spare))
                     }
                     true => "give each cluster its own --cluster-name and certificate".into(),
-                    false => format!("make one of them anew under another name: {}", one.command("delete")),
+                    false => format!("make one of them anew under another name: {}", spare.command("delete")),
                 };
                 findings.push(Finding::fail(Topic::Objects, message, hint));
             } else if others.rank == settings.rank {

@@ -121,7 +121,9 @@ impl FleetView {
         // Without the leader's status nobody has seen the payload serve.
         let leaderless = || match &self.followed {
             Some(leader) => format!("the cluster of the leader, {leader}, was not asked or did not answer"),
-            None => "nobody leads".into(),
+            None => members()
+                .find_map(failing)
+                .map_or("nobody leads".into(), |why| format!("nobody leads: {why}")),
         };
         (self.payload_alarm.as_ref().or(self.alarms.first()).cloned())
             .or_else(|| self.leaders.is_empty().then(leaderless))

@@ -55,6 +55,27 @@ async fn the_summary_has_a_line_for_each_of_a_thousand_fleets_and_problems_first
 }
 
 #[tokio::test]
+async fn a_refused_copy_in_another_namespace_is_not_taken_for_a_member() {
+    for (copy, original) in [(0, 1), (1, 0)] {
+        let estate = Estate::of(2).await;
+        for object in &mut estate.world().fleets[copy] {
+            object["spec"]["callsign"] = json!(callsign(original));
+            object["status"] = json!({"conditions": [{
+                "type": "Stalled", "status": "True", "reason": "CallsignTaken", "message": "it is another's",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            }]});
+        }
+        let (_, said) = estate.run("check -A").await;
+        assert_says(&said, &["newyork: CallsignTaken"]);
+        assert!(!said.contains("two members are called") && !said.contains("delete mc"), "{said}");
+        let said = estate.expect(Exit::Success, "status -A").await;
+        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+        let healthy = format!("{0} {0} newyork 2/2 - - -", callsign(original));
+        assert_says(&said, &[&healthy, "CallsignTaken", "2 fleets, 1 with problems"]);
+    }
+}
+
+#[tokio::test]
 async fn json_and_wide_are_not_summarized() {
     let estate = Estate::of(2).await;
     estate.world().pause(1, Some("work"));

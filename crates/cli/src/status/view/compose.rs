@@ -57,7 +57,8 @@ impl Found<'_> {
 
 impl StatusView {
     pub(crate) fn new(answers: &[Answer], now: Timestamp) -> Self {
-        let mut fleets: BTreeMap<String, Vec<Found<'_>>> = BTreeMap::new();
+        // By callsign, and apart from those by the namespace of refused copies.
+        let mut fleets: BTreeMap<(String, Option<&str>), Vec<Found<'_>>> = BTreeMap::new();
         let mut unreachable = Vec::new();
         let mut empty = Vec::new();
         for answer in answers {
@@ -70,16 +71,16 @@ impl StatusView {
                 Ok(objects) => {
                     for (object, renewal) in objects {
                         let name = member_name(object, &answer.context).to_owned();
-                        fleets.entry(object.fleet()).or_default().push(Found {
+                        let is_copy = is_refused_copy(object, objects.iter().map(|(other, _)| other));
+                        let apart = (object.metadata.namespace.as_deref())
+                            .filter(|_| is_copy && !object.uses_cluster_identity());
+                        fleets.entry((object.fleet(), apart)).or_default().push(Found {
                             context: &answer.context,
                             kubectl: &answer.kubectl,
                             name,
                             object,
                             renewal: *renewal,
-                            workloads: answer
-                                .workloads
-                                .get(&workloads::key(object))
-                                .filter(|_| !is_refused_copy(object)),
+                            workloads: answer.workloads.get(&workloads::key(object)).filter(|_| !is_copy),
                             silence: None,
                             forgotten: false,
                         });
@@ -89,7 +90,10 @@ impl StatusView {
         }
         let fleets = fleets
             .into_iter()
-            .map(|(callsign, found)| fleet(callsign, found, unreachable.is_empty(), now))
+            .map(|((callsign, apart), found)| {
+                let view = fleet(callsign, found, unreachable.is_empty(), now);
+                FleetView { payload_alarm: view.payload_alarm.filter(|_| apart.is_none()), ..view }
+            })
             .collect();
         Self { fleets, unreachable, empty }
     }
