@@ -316,7 +316,7 @@ async fn cluster(
 }
 
 /// A second MultiCluster for a fleet that its cluster has already joined. It is no member, and the payload is not its own.
-/// With member certificates that takes an original in another namespace: in the same one, this is another cluster's member,
+/// With member certificates that takes an original of its name in another namespace: otherwise this is another cluster's member,
 /// whose payload may have been restored with it.
 pub(crate) fn is_refused_copy<'a>(
     object: &MultiCluster,
@@ -324,6 +324,7 @@ pub(crate) fn is_refused_copy<'a>(
 ) -> bool {
     let is_original = |other: &MultiCluster| {
         other.metadata.namespace != object.metadata.namespace
+            && other.metadata.name == object.metadata.name
             && other.fleet() == object.fleet()
             && !is_callsign_taken(other)
     };

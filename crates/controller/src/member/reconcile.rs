@@ -278,7 +278,7 @@ impl Session {
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
             member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
         }
-        if noted.status_pace.is_due(others) {
+        if noted.status_pace.is_due(others) || over.is_some() {
             self.show(Some(member), self.shown_generation(member));
         }
         if over.is_none() && self.asks_for_its_name(snapshot.name_in_use, member, noted).await {
