@@ -198,7 +198,7 @@ fn names(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
                         format!("give one of them another callsign: {}", edit(spare))
                     }
                     true => "give each cluster its own --cluster-name and certificate".into(),
-                    false => format!("make one of them anew under another name: {}", spare.command("delete")),
+                    false => format!("recreate one of them under another name: {}", spare.command("delete")),
                 };
                 findings.push(Finding::fail(Topic::Objects, message, hint));
             } else if others.rank == settings.rank {
