@@ -81,8 +81,8 @@ fn init_clusters(args: &PkiInitClustersArgs) -> Result<Exit, Stop> {
     let written = authority.init(names, Validity::days(issue.days)?, &secret(issue), out, issue.force)?;
     let dir = out.display();
     print(&format!(
-        "{}{CLUSTER_STEPS}\nKeep {dir}/ca.key safe and out of every cluster: whoever has it can join all these fleets. For \
-         another cluster:\n  flagship pki add-cluster --cluster NAME --out {}\n",
+        "{}{CLUSTER_STEPS}\nKeep {dir}/ca.key safe and outside every cluster: anyone who has it can join \
+         these fleets. To add a cluster:\n  flagship pki add-cluster --cluster NAME --out {}\n",
         apply_secrets(&written, out, "each cluster"),
         quoted(&dir.to_string())
     ))?;
@@ -92,7 +92,7 @@ fn init_clusters(args: &PkiInitClustersArgs) -> Result<Exit, Stop> {
 fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<Exit, Stop> {
     let authority = ClusterAuthority::open(out)?.ok_or_else(|| {
         let message = format!(
-            "{} has no ca.key: give the --out DIR that flagship pki init-clusters wrote",
+            "{} has no ca.key: set --out to the directory that flagship pki init-clusters created",
             out.display()
         );
         Stop::new(Exit::NotFound, message)
@@ -102,8 +102,8 @@ fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<
     Ok(Exit::Success)
 }
 
-const CLUSTER_STEPS: &str = "(the contexts are guessed from the names. Each daemon and witness needs its name as \
-    --cluster-name; outside of a pod it takes its directory as --tls-dir)\n";
+const CLUSTER_STEPS: &str = "Check the contexts: they are guessed from the names. Start each daemon and witness with \
+     --cluster-name NAME; outside a pod, also pass its directory as --tls-dir.\n";
 
 /// A certificate of the wrong fleet would be made without a word, and be refused by every peer.
 fn belongs_to(args: &PkiAddArgs) -> Result<(), Stop> {
@@ -119,7 +119,7 @@ fn belongs_to(args: &PkiAddArgs) -> Result<(), Stop> {
         return Ok(());
     }
     Err(Stop::failure(format!(
-        "{} is the authority of {}, not of fleet {}: give the --fleet it was made for, or another --out",
+        "{} is the CA of {}, not of fleet {}: correct --fleet or --out",
         file.display(),
         uris.join(", "),
         args.fleet
@@ -146,18 +146,20 @@ fn apply_secrets(written: &Written, dir: &Path, place: &str) -> String {
 
 /// `made`: the fleet whose authority has just been made.
 fn next_steps(written: &Written, dir: &Path, issue: &IssueArgs, made: Option<&Callsign>) -> String {
-    let mut out = apply_secrets(written, dir, "the cluster of each member");
+    let mut out = apply_secrets(written, dir, "each member's cluster");
     let dir = dir.display();
     let _ = writeln!(
         out,
-        "(the contexts are guessed from the names; the Secret {} goes to namespace {}; for a further fleet in the same \
-         daemon give another --secret-name. A witness or a daemon outside of a pod takes its directory as --tls-dir instead)",
+        "Check the contexts: they are guessed from the names. The Secret is named {}, in namespace {}; \
+         each further fleet on the same daemon needs a different --secret-name. For a witness or daemon \
+         outside a pod, pass its directory as --tls-dir instead.",
         issue.secret_name, issue.namespace
     );
     if let Some(fleet) = made {
         let _ = writeln!(
             out,
-            "\nKeep {dir}/ca.key safe and out of every cluster: whoever has it can join the fleet. For another member:\n  flagship pki add-member --fleet {fleet} --member NAME --out {dir}"
+            "\nKeep {dir}/ca.key safe and outside every cluster: anyone who has it can join the fleet. \
+             To add a member:\n  flagship pki add-member --fleet {fleet} --member NAME --out {dir}"
         );
     }
     out
@@ -174,7 +176,7 @@ fn context_of<'a>(member: &'a str, contexts: &'a [String]) -> &'a str {
 fn show(args: &PkiShowArgs) -> Result<Exit, Stop> {
     if !args.path.exists() {
         let message = format!(
-            "{} does not exist: give a certificate file, or a directory that flagship pki init wrote",
+            "{} does not exist: pass a certificate file, or a directory created by flagship pki init",
             args.path.display()
         );
         return Err(Stop::new(Exit::NotFound, message));
@@ -191,7 +193,7 @@ fn describe(report: &CertificateReport, now: Timestamp, style: Style) -> String 
     let mut out = String::new();
     let what = match (&report.identity, report.is_authority) {
         (Some(identity), _) => format!("member {} of fleet {}", identity.member, identity.callsign),
-        (None, true) => "authority".into(),
+        (None, true) => "CA".into(),
         (None, false) => {
             report.cluster().map_or("certificate".into(), |cluster| format!("cluster {}", cluster.name))
         }

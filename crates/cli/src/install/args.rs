@@ -23,16 +23,16 @@ pub struct InstallArgs {
     /// What is installed.
     #[command(flatten)]
     pub installation: Installation,
-    /// Print no manifests; say what the clusters lack for them: version, rights, nodes, load balancer
+    /// Instead of printing manifests, check the prerequisites: Kubernetes version, RBAC permissions, nodes, load balancer
     #[arg(long, group = "report")]
     pub check: bool,
-    /// Print no manifests; say whether the installed daemon is available and has an address
+    /// Instead of printing manifests, check that the installed daemon is available and has an address
     #[arg(long, group = "report")]
     pub verify: bool,
     /// Which clusters are checked.
     #[command(flatten)]
     pub contexts: Contexts,
-    /// How --check and --verify print
+    /// Output format of --check and --verify
     #[arg(short, long, value_enum, default_value_t = CheckOutput::Table, requires = "report")]
     pub output: CheckOutput,
 }
@@ -40,40 +40,40 @@ pub struct InstallArgs {
 /// What can be chosen about an installation.
 #[derive(Debug, Args)]
 pub struct Installation {
-    /// Image of the daemon; the default is a local name, for nodes that it was loaded into
+    /// Container image of the daemon; the default only works on nodes that already have the image loaded
     #[arg(long, value_name = "IMAGE", default_value = IMAGE, value_parser = word)]
     pub image: String,
-    /// Secret in the daemon's namespace with which the image is pulled
+    /// Image pull Secret, in the daemon's namespace
     #[arg(long, value_name = "NAME", value_parser = word)]
     pub image_pull_secret: Option<String>,
-    /// Replicas of the daemon; with one, nobody stops the payload if it dies
+    /// Number of daemon replicas; with only one, nothing stops the payload if the daemon dies
     #[arg(long, value_name = "NUMBER", default_value_t = REPLICAS, value_parser = clap::value_parser!(u16).range(1..))]
     pub replicas: u16,
-    /// Namespaces of payloads, separated by commas: the daemon gets the role `edit` in each
+    /// Comma-separated namespaces that payloads run in; the daemon is bound to the `edit` role in each
     #[arg(long, value_name = "NAMESPACES", value_delimiter = ',', default_value = "default", value_parser = namespace)]
     pub namespaces: Vec<String>,
-    /// Let payloads hold objects of other namespaces than their MultiCluster's
+    /// Allow payloads to contain objects outside their MultiCluster's namespace
     #[arg(long)]
     pub allow_cross_namespace: bool,
-    /// Add the rights that `election.fencing: AdmissionPolicy` needs
+    /// Add the RBAC permissions that `election.fencing: AdmissionPolicy` requires
     #[arg(long)]
     pub fencing: bool,
-    /// Type of the Service at which other clusters reach the daemon
+    /// Type of the Service that other clusters use to reach the daemon
     #[arg(long, value_name = "TYPE", value_enum, ignore_case = true, default_value_t = ServiceType::LoadBalancer)]
     pub service_type: ServiceType,
-    /// Address to ask the load balancer for [default: any]
+    /// IP address to request from the load balancer [default: any]
     #[arg(long, value_name = "IP")]
     pub load_balancer_ip: Option<IpAddr>,
-    /// Annotation of the Service, for its load balancer; give it once per annotation
+    /// Annotation to add to the Service, for example to configure its load balancer
     #[arg(long = "service-annotation", value_name = "KEY=VALUE", value_parser = annotation)]
     pub service_annotations: Vec<(String, String)>,
-    /// The name in this cluster's certificate, for fleets whose callsign begins with ./
+    /// This cluster's name, as in its certificate; used by fleets whose callsign starts with ./
     #[arg(long, value_name = "NAME")]
     pub cluster_name: Option<MemberName>,
-    /// Where other clusters reach this one in those fleets, HOST[:PORT]
+    /// Address (HOST[:PORT]) where other clusters reach this one; used by fleets whose callsign starts with ./
     #[arg(long, value_name = "ADDRESS", value_parser = address, requires = "cluster_name")]
     pub cluster_address: Option<PeerAddress>,
-    /// Another cluster or the witness of those fleets, HOST[:PORT]; give it once for each
+    /// Address (HOST[:PORT]) of another cluster or the witness; used by fleets whose callsign starts with ./
     #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',', value_parser = address, requires = "cluster_name")]
     pub peers: Vec<PeerAddress>,
 }
@@ -102,21 +102,21 @@ impl Installation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, serde::Serialize)]
 #[value(rename_all = "verbatim")]
 pub enum ServiceType {
-    /// At an address that a load balancer gives it
+    /// Expose the daemon through a load balancer
     LoadBalancer,
-    /// At a port of every node
+    /// Expose the daemon on a port of every node
     NodePort,
-    /// Inside of the cluster only, or behind a gateway of yours
+    /// Expose the daemon only inside the cluster, for example behind your own gateway
     ClusterIP,
 }
 
 /// `flagship uninstall`.
 #[derive(Debug, Args)]
 pub struct UninstallArgs {
-    /// Delete nothing; list what would be deleted
+    /// List what would be deleted, without deleting it
     #[arg(long)]
     pub dry_run: bool,
-    /// Delete nothing; only fail if a MultiCluster still needs the daemon
+    /// Delete nothing; exit with an error if a MultiCluster still needs the daemon
     #[arg(long, conflicts_with = "dry_run")]
     pub check: bool,
     /// Which clusters.
@@ -127,16 +127,16 @@ pub struct UninstallArgs {
 /// `flagship migrate`.
 #[derive(Debug, Args)]
 pub struct MigrateArgs {
-    /// Change nothing; list what would be done
+    /// List what would be done, without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Delete this MultiCluster where another one of its cluster has the same callsign; give it once per object
+    /// MultiCluster to delete when two in one cluster have the same callsign
     #[arg(long, value_name = "NAMESPACE/NAME[@CONTEXT]")]
     pub drop: Vec<String>,
-    /// Also adopt objects that a payload names but somebody else created
+    /// Also adopt objects that are listed in a payload but were not created by the old controller
     #[arg(long)]
     pub adopt_all: bool,
-    /// Go on although a fleet is found in one cluster only
+    /// Continue even if a fleet is found in only one cluster
     #[arg(long)]
     pub alone: bool,
     /// Which clusters.
@@ -147,13 +147,13 @@ pub struct MigrateArgs {
 /// Whole clusters: an installation is no matter of one namespace.
 #[derive(Debug, Args)]
 pub struct Contexts {
-    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config, else the pod's service account]
+    /// Path to the kubeconfig [default: $KUBECONFIG, then ~/.kube/config, then the pod's service account]
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Contexts of the clusters, as in east,west [default: the current context]
+    /// Comma-separated kubeconfig contexts, for example east,west [default: the current context]
     #[arg(long = "context", env = "FLAGSHIP_CONTEXTS", value_name = "CONTEXTS")]
     pub contexts: Vec<String>,
-    /// How long the login program of a context may take [default: 30s]
+    /// Timeout for a context's credential plugin [default: 30s]
     #[arg(long, env = "FLAGSHIP_LOGIN_TIMEOUT", value_name = "DURATION", value_parser = flagship_types::parse_duration)]
     pub login_timeout: Option<Duration>,
 }
@@ -173,17 +173,17 @@ impl Contexts {
 
 fn word(text: &str) -> Result<String, &'static str> {
     let is_word = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
-    is_word.then(|| text.into()).ok_or("write one word, without spaces")
+    is_word.then(|| text.into()).ok_or("must be non-empty printable ASCII without spaces")
 }
 
 pub(crate) fn namespace(text: &str) -> Result<String, &'static str> {
     let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_name =
         (1..=MAX_LABEL).contains(&text.len()) && text.chars().all(allowed) && text.trim_matches('-') == text;
-    is_name.then(|| text.into()).ok_or("a namespace has 1 to 63 lower-case letters, digits and inner dashes")
+    is_name.then(|| text.into()).ok_or("a namespace must be 1 to 63 lower-case letters, digits or dashes, and cannot start or end with a dash")
 }
 
 fn annotation(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').and_then(|(key, value)| Some((word(key).ok()?, value.into())));
-    pair.ok_or("write KEY=VALUE")
+    pair.ok_or("expected KEY=VALUE")
 }

@@ -140,7 +140,8 @@ async fn wait_until_gone(cluster: &Cluster, objects: &[Named]) -> Result<(), Sto
             if tokio::time::Instant::now() > deadline {
                 let describe = object.kubectl(cluster, "describe");
                 return Err(Stop::failure(format!(
-                    "{object} is still there. Run this again once it has gone; see what keeps it:\n  {describe}"
+                    "timed out waiting for {object} to be deleted. Find out what blocks the deletion, \
+                     then run this command again:\n  {describe}"
                 )));
             }
             tokio::time::sleep(LOOK_EVERY).await;

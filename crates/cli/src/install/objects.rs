@@ -107,8 +107,8 @@ pub(super) async fn list(
         }
     }
     Err(ClusterError {
-        what: format!("the list of {} does not end", kind.plural),
-        next: format!("see: {} get {} --all-namespaces", cluster.kubectl, kind.plural),
+        what: format!("the API server returned too many pages of {}", kind.plural),
+        next: format!("check with: {} get {} --all-namespaces", cluster.kubectl, kind.plural),
     })
 }
 

@@ -20,7 +20,7 @@ const HEAD: &str = "\
 /// All objects, in the order in which they are applied.
 pub(super) fn objects(chosen: &Installation) -> Result<Vec<Value>, Stop> {
     if chosen.load_balancer_ip.is_some() && chosen.service_type != ServiceType::LoadBalancer {
-        return Err(Stop::new(Exit::Usage, "--load-balancer-ip needs --service-type LoadBalancer"));
+        return Err(Stop::new(Exit::Usage, "--load-balancer-ip requires --service-type LoadBalancer"));
     }
     let mut objects = Vec::new();
     for source in [INSTALL, SERVICE].into_iter().chain(chosen.fencing.then_some(FENCING)) {
@@ -82,5 +82,5 @@ fn bindings(binding: &Value, chosen: &Installation) -> impl Iterator<Item = Valu
 }
 
 fn broken(error: impl std::fmt::Display) -> Stop {
-    Stop::failure(format!("the manifests cannot be written: {error}"))
+    Stop::failure(format!("cannot render the manifests: {error}"))
 }

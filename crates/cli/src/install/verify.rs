@@ -11,16 +11,16 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::style::counted;
 
 pub(super) const VERDICTS: [&str; 3] =
-    ["installed", "installed; read the warnings", "the installation is not complete"];
+    ["installed", "installed, with warnings", "the installation is incomplete"];
 
-const INSTALL: &str = "apply what `flagship install` prints, or the chart";
+const INSTALL: &str = "apply the output of `flagship install`, or install the Helm chart";
 
 pub(super) async fn findings(cluster: &Cluster) -> Result<Vec<Finding>, ClusterError> {
     let Some(daemon) = deployment().get(cluster).await? else {
         return Ok(vec![Finding::fail(Topic::Clusters, "the daemon is not installed", INSTALL)]);
     };
     let members = counted(cluster.objects().await?.len(), "MultiCluster");
-    let served = Finding::ok(Topic::Objects, format!("the CRD is served, with {members}"));
+    let served = Finding::ok(Topic::Objects, format!("the CRD is installed; found {members}"));
     Ok(vec![replicas(cluster, &daemon).await?, served, exposure(cluster).await?])
 }
 
@@ -33,12 +33,12 @@ async fn replicas(cluster: &Cluster, daemon: &DynamicObject) -> Result<Finding, 
     let is_rolled_out = Some(status("observedGeneration")) >= daemon.metadata.generation
         && ["replicas", "updatedReplicas", "readyReplicas"].map(status) == [wanted; 3];
     if wanted == 0 {
-        let scale = format!("start it: {kubectl} scale deployment {DAEMON} --replicas=2");
-        return Ok(Finding::fail(Topic::Clusters, "the daemon is scaled to no replica", scale));
+        let scale = format!("scale it up: {kubectl} scale deployment {DAEMON} --replicas=2");
+        return Ok(Finding::fail(Topic::Clusters, "the daemon's Deployment is scaled to 0 replicas", scale));
     }
     if !is_rolled_out {
-        let why = pods.iter().find_map(|(_, pod)| trouble(pod)).unwrap_or("its rollout has not ended");
-        let describe = format!("see: {kubectl} describe replicasets,pods --selector {DAEMON_PODS}");
+        let why = pods.iter().find_map(|(_, pod)| trouble(pod)).unwrap_or("its rollout has not finished");
+        let describe = format!("inspect it: {kubectl} describe replicasets,pods --selector {DAEMON_PODS}");
         return Ok(Finding::fail(Topic::Clusters, format!("the daemon is not ready: {why}"), describe));
     }
     let running = pods.iter().filter(|(_, pod)| pod.data["status"]["phase"] == "Running");
@@ -46,9 +46,11 @@ async fn replicas(cluster: &Cluster, daemon: &DynamicObject) -> Result<Finding, 
     let spread = BTreeSet::from_iter(&nodes).len();
     let message = format!("{} ready on {}", counted(nodes.len(), "replica"), counted(spread, "node"));
     let hint = match (wanted, spread) {
-        (1, _) => "install two replicas for a payload that must never run twice".into(),
+        (1, _) => "run two replicas, so that one can stop the payload if the other dies".into(),
         (_, 0 | 1) => {
-            format!("once two nodes take pods, spread them: {kubectl} rollout restart deployment {DAEMON}")
+            format!(
+                "once two nodes are schedulable, spread the replicas: {kubectl} rollout restart deployment {DAEMON}"
+            )
         }
         _ => return Ok(Finding::ok(Topic::Clusters, message)),
     };
@@ -74,14 +76,15 @@ async fn exposure(cluster: &Cluster) -> Result<Finding, ClusterError> {
         (Some("LoadBalancer"), Some(address)) => has(format!("the address {address}")),
         (Some("LoadBalancer"), None) => Finding::fail(
             Topic::Links,
-            "no load balancer has given the Service an address",
+            "the LoadBalancer Service has no external address yet",
             format!(
-                "without one, install a Service of type NodePort; else see: {}",
+                "if the cluster has no load balancer, install with --service-type NodePort; otherwise \
+                 inspect the Service: {}",
                 name.kubectl(cluster, "describe")
             ),
         ),
-        (Some("NodePort"), _) => has(format!("port {} of every node", spec["ports"][0]["nodePort"])),
-        _ => has("an address inside of the cluster only".into()),
+        (Some("NodePort"), _) => has(format!("port {} on every node", spec["ports"][0]["nodePort"])),
+        _ => has("a cluster-internal address only".into()),
     })
 }
 

@@ -9,27 +9,27 @@ use crate::args::{CheckOutput, ClusterArgs};
 /// `flagship payload`.
 #[derive(Debug, Subcommand)]
 pub enum PayloadCommand {
-    /// Say what is wrong with a payload, and what may surprise; asks no cluster
+    /// Check a payload for errors and likely mistakes, without contacting a cluster
     Lint(LintArgs),
-    /// Print the objects of a payload as they would be applied, in that order; asks no cluster
+    /// Print a payload's objects in the form and order in which they would be applied, without contacting a cluster
     Render(RenderArgs),
-    /// Show what a payload would change in a cluster, and change nothing. Exit code 0: nothing, 1: something, above 1: an error
+    /// Show what a payload would change in a cluster. Exits with 0 for no changes, 1 for changes, and above 1 on errors
     Diff(DiffArgs),
 }
 
 /// What is looked at.
 #[derive(Debug, Args)]
 pub struct InputArgs {
-    /// File or folder with manifests, or with MultiClusters, whose payload is meant then; - reads standard input
+    /// File or directory with manifests, or with MultiClusters whose payload to use; - reads standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-", required = true)]
     pub files: Vec<PathBuf>,
-    /// Read the folders in a folder, too
+    /// Read directories recursively
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// Name of the MultiCluster: of several that are given, the one to look at; of manifests, the one they are for
+    /// Name of the MultiCluster to select from the input, or that plain manifests belong to
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// As the daemon has it: let payloads hold objects of other namespaces than their MultiCluster's
+    /// Allow payloads to contain objects outside their MultiCluster's namespace; set it to match the daemon
     #[arg(long, env = "FLAGSHIP_ALLOW_CROSS_NAMESPACE", num_args = 0..=1, default_missing_value = "true", default_value_t = false, require_equals = true, value_name = "BOOL")]
     pub allow_cross_namespace: bool,
 }
@@ -40,10 +40,10 @@ pub struct LintArgs {
     /// What is looked at.
     #[command(flatten)]
     pub input: InputArgs,
-    /// Namespace of the MultiCluster, if it names none [default: the one that all manifests name, else default]
+    /// Namespace for a MultiCluster that sets none [default: the namespace that all manifests share, otherwise `default`]
     #[arg(short, long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = CheckOutput::Table)]
     pub output: CheckOutput,
 }
@@ -54,7 +54,7 @@ pub struct RenderArgs {
     /// What is looked at.
     #[command(flatten)]
     pub input: InputArgs,
-    /// Namespace of the MultiCluster, if it names none [default: the one that all manifests name, else default]
+    /// Namespace for a MultiCluster that sets none [default: the namespace that all manifests share, otherwise `default`]
     #[arg(short, long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
 }
@@ -65,13 +65,13 @@ pub struct DiffArgs {
     /// What is looked at.
     #[command(flatten)]
     pub input: InputArgs,
-    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config, else the pod's service account]
+    /// Path to the kubeconfig [default: $KUBECONFIG, then ~/.kube/config, then the pod's service account]
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Context of the cluster [default: the current context]
+    /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
-    /// Namespace of the MultiCluster, if it names none [default: the one that all manifests name, else the context's]
+    /// Namespace for a MultiCluster that sets none [default: the namespace that all manifests share, otherwise the context's]
     #[arg(short, long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
 }

@@ -45,7 +45,7 @@ async fn changes(args: &DiffArgs) -> Result<Changes, Stop> {
 async fn cluster(args: &DiffArgs) -> Result<Cluster, Stop> {
     let connections = connect(&args.cluster()).await;
     let first = connections.into_iter().next();
-    let (context, cluster) = first.ok_or_else(|| Stop::failure("no cluster: name one with --context"))?;
+    let (context, cluster) = first.ok_or_else(|| Stop::failure("no cluster selected: pass --context"))?;
     cluster.map_err(|error| unreachable(&context, &error))
 }
 
@@ -60,7 +60,10 @@ fn only(mut payloads: Vec<Payload>) -> Result<Payload, Stop> {
         Some(payload) if payloads.is_empty() => Ok(payload),
         _ => Err(Stop::new(
             Exit::Usage,
-            format!("say with --name which one is of this cluster: {}", names.join(", ")),
+            format!(
+                "the input has several MultiClusters ({}): select this cluster's with --name",
+                names.join(", ")
+            ),
         )),
     }
 }
@@ -77,7 +80,7 @@ async fn object(cluster: &Cluster, payload: &mut Payload, named: bool) -> Result
         let names: Vec<_> = objects.iter().map(name).collect();
         let namespace = &payload.owner.namespace;
         let message = format!(
-            "say with --name which MultiCluster of namespace {namespace} it is for: {}",
+            "namespace {namespace} has several MultiClusters ({}): select one with --name",
             names.join(", ")
         );
         return Err(Stop::new(Exit::Usage, message));
@@ -190,8 +193,8 @@ fn for_people(error: ApiError) -> ApiError {
     match error {
         ApiError::Refused { verb, what, code, reason, message, .. } => {
             let hint = match code {
-                401 => "; log in to the cluster, or give another --context",
-                403 => "; a diff needs the rights to read and to patch what is in the payload",
+                401 => "; log in to the cluster, or pass a different --context",
+                403 => "; a diff requires RBAC permission to read and patch the payload's objects",
                 _ => "",
             };
             ApiError::Refused { verb, what, code, reason, message, hint }

@@ -87,7 +87,10 @@ async fn what_could_not_be_applied_is_refused() {
         assert!(Cli::try_parse_from(["flagship", "install", flag]).is_err(), "{flag}");
     }
     let (exit, text) = said(&["install", "--service-type=NodePort", "--load-balancer-ip=192.0.2.1"]).await;
-    assert_eq!((exit, text.as_str()), (Exit::Usage, "--load-balancer-ip needs --service-type LoadBalancer"));
+    assert_eq!(
+        (exit, text.as_str()),
+        (Exit::Usage, "--load-balancer-ip requires --service-type LoadBalancer")
+    );
 }
 
 #[tokio::test]

@@ -37,7 +37,7 @@ fn it_goes_over_the_plain_manifests_and_lives_through_drains() {
     with_clusters("it_goes_over_the_plain_manifests_and_lives_through_drains", &[2], async |shell| {
         let plain = manual("install.md", "Plain manifests")?;
         shell.run(&format!("{} --load-balancer-ip=172.18.100.100", plain.trim_end())).await?;
-        shell.fails(ROLLED_OUT, &["no load balancer has given the Service an address"]).await?;
+        shell.fails(ROLLED_OUT, &["the LoadBalancer Service has no external address"]).await?;
         shell.says("flagship install --check", &["no load balancer has given Service"]).await?;
         let facts = "kubectl -n $SYSTEM get pods,services \
                      -o jsonpath='{.items[*].metadata.uid} {..loadBalancerIP} {..nodePort}'";
@@ -64,7 +64,7 @@ fn it_goes_over_the_plain_manifests_and_lives_through_drains() {
                 EAST=newyork WEST=newyork IMAGE=flagship:1 SERVICE=NodePort
                 "#;
             let steps = [node_port, &manual("install.md", "5. ")?, &manual("install.md", "6. ")?].concat();
-            shell.says(&steps, &["on 2 nodes", "of every node", "192.0.2.7:3"]).await.map(drop)
+            shell.says(&steps, &["on 2 nodes", "on every node", "192.0.2.7:3"]).await.map(drop)
         })
         .await
     });
