@@ -1,8 +1,8 @@
-# The daemon of this cluster. There is no public image yet: `make docker-build-quick` loads this local name into kind
-# clusters, `make docker-build docker-push deploy IMG=REGISTRY/flagship:TAG` uses a registry of yours.
+# The Flagship daemon. There is no public image yet: `make docker-build-quick` loads this local image into kind
+# clusters, and `make docker-build docker-push deploy IMG=REGISTRY/flagship:TAG` uses your own registry.
 #
-# Its priority is above that of payloads: a daemon that gives way to one is missed by its fleet, and another cluster
-# starts the payload a second time. Not system-cluster-critical, which some providers refuse outside of kube-system.
+# Its priority is higher than that of payloads: if the daemon is preempted, another cluster starts a second copy of the
+# payload. It does not use system-cluster-critical, which some providers reject outside kube-system.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/name: flagship
     app.kubernetes.io/part-of: kube-vip-multi-cluster
 value: 100000000
-description: The daemon that says whether this cluster's payloads run. It is small.
+description: Keeps the Flagship failover daemon from being preempted by its payloads.
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -23,22 +23,22 @@ metadata:
     app.kubernetes.io/part-of: kube-vip-multi-cluster
     control-plane: controller-manager
 spec:
-  # One replica acts for a member. The other waits for its Lease, and goes on or stops the payload if the first one or
-  # its node is lost. Until then it tells whoever the Service sends to it to dial again.
+  # One replica is active. The other waits for its Lease, and resumes or stops the payload if the active replica or its
+  # node fails. While it waits, it tells peers that connect to it to reconnect.
   replicas: 2
   selector:
     matchLabels:
       control-plane: controller-manager
-  # The new pod first, then the old one ends: an image that cannot be pulled or does not start never replaces a daemon
-  # that works. They do not act at the same time, as each member's Lease has one holder. The old one announces its
-  # absence (30 s, in which nobody takes over), lets the Lease go at once, and the new one, which has asked for it every
-  # 0.5 s, goes on with the payload untouched. With Recreate the fleet would wait for scheduling and image pulls too.
+  # Start the new pod first, so that an image that cannot be pulled or crashes never replaces a working daemon. Only the
+  # holder of a member's Lease is active. On shutdown the old pod asks the fleet not to fail over for 30 s and releases
+  # the Lease. The new pod polls for it every 0.5 s and resumes without touching the payload. With Recreate, the fleet
+  # would also wait for scheduling and image pulls.
   strategy:
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
-  # One that starts and then crashes replaces nobody either. And the old one has time to see that the new one waits.
+  # Catches a pod that crashes soon after it starts, and gives the old pod time to see that its successor is waiting.
   minReadySeconds: 10
   template:
     metadata:
@@ -51,15 +51,15 @@ spec:
     spec:
       serviceAccountName: kube-vip-multi-cluster-controller-manager
       priorityClassName: kube-vip-multi-cluster
-      # A payload that is handed over or stopped at SIGTERM takes up to 30 s.
+      # Handing over or stopping a payload on SIGTERM takes up to 30 s.
       terminationGracePeriodSeconds: 40
-      # Services of the namespace would appear as FLAGSHIP_… settings if somebody named one `flagship`.
+      # Otherwise a Service named `flagship` would inject FLAGSHIP_… variables, which the daemon reads as flags.
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
-      # Two replicas on two nodes wherever two take pods. Tainted and cordoned nodes do not count, so both still run in a
-      # cluster of one node and during a drain. Each ReplicaSet is counted by itself: with the old pods counted too, a
-      # rollout can end with both on one node.
+      # Spread the replicas over nodes. Tainted and cordoned nodes do not count, so both replicas still run in a
+      # single-node cluster and during a drain. Each ReplicaSet is counted separately: otherwise a rollout can end with
+      # both replicas on one node.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -70,8 +70,8 @@ spec:
               control-plane: controller-manager
           matchLabelKeys:
             - pod-template-hash
-      # A node that is lost keeps its daemon for 300 s by default. Meanwhile another cluster leads, and what runs on the
-      # nodes that are left here is deleted only when the daemon is back.
+      # By default a pod stays on a failed node for 300 s. Meanwhile another cluster takes over, and the payload on the
+      # remaining nodes is not deleted until the daemon is back.
       tolerations:
         - key: node.kubernetes.io/not-ready
           operator: Exists
@@ -81,12 +81,9 @@ spec:
           operator: Exists
           effect: NoExecute
           tolerationSeconds: 5
+      # No runAsUser or fsGroup: OpenShift assigns them from the namespace's range. Elsewhere the image's user applies.
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        # So that it may read its key, which others on the node may not.
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -99,32 +96,31 @@ spec:
             - --health-probe-bind-address=:8081
             - --metrics-bind-address=:8080
           env:
-            # The holder of the replica leases: a container that is restarted keeps it, another replica has another.
+            # Identifies the Lease holder. It survives a container restart and differs between replicas.
             - name: POD_UID
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.uid
-            # Two replicas protect against the loss of a node only if they are not on the same one.
+            # Lets the daemon check that its replicas run on different nodes.
             - name: NODE_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            # Leases are kept beside the daemon, so that it needs no right to them elsewhere.
+            # Keep Leases in the daemon's namespace, so that it needs no permission for them elsewhere.
             - name: FLAGSHIP_LEASE_NAMESPACE
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
           ports:
-            # Where other clusters' daemons connect: spec.port of the MultiClusters. Others than 9990 work without
-            # being named here.
+            # The port for peers (spec.port of a MultiCluster). Other ports work without being listed here.
             - name: fleet
               containerPort: 9990
             - name: metrics
               containerPort: 8080
             - name: health
               containerPort: 8081
-          # Healthy: the process answers. A daemon without certificates, peers or API server is healthy: a restart
-          # would not bring them, and would cost it its links.
+          # Checks only that the process responds. A restart would not fix a missing certificate, peer or API server,
+          # and would drop the peer connections.
           livenessProbe:
             httpGet:
               path: /healthz
@@ -132,8 +128,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          # Ready: it has started. It does not depend on the API server, certificates or the Lease: a pod that is not
-          # ready is taken out of its LoadBalancer, and its peers would lose a member that is alive.
+          # Once ready, a pod stays ready even without its API server, certificates or Lease. An unready pod is removed
+          # from the load balancer, and its peers would lose a healthy member.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -141,9 +137,8 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
-          # It takes 20 to 30 MiB and 0.2 % of a core. The limit leaves room for payloads of 1 MiB, which are parsed and
-          # compared in memory, and ends it before a leak would harm its node. No limit on CPU: throttling looks like a
-          # pause to the rest of the fleet.
+          # Typical use is 20 to 30 MiB and 0.2 % of a core. The memory limit allows for payloads of 1 MiB, which are
+          # parsed and compared in memory. There is no CPU limit: to its peers, a throttled daemon looks frozen.
           resources:
             requests:
               cpu: 50m
@@ -160,12 +155,13 @@ spec:
               mountPath: /etc/flagship/tls
               readOnly: true
       volumes:
-        # Optional: without it the daemon runs, and each MultiCluster says which command makes it. It is taken up
-        # without a restart when the kubelet has brought it in, at most 90 s later. Certificates of more fleets are
-        # further sources, see examples/several-fleets.
+        # The Secrets are optional: without one the daemon still starts, and each MultiCluster shows the command that
+        # creates it. The daemon loads it without a restart once the kubelet has synced the volume, within 90 s. To add
+        # certificates for more fleets, see examples/several-fleets.
         - name: tls
           projected:
-            defaultMode: 288 # 0440
+            # Without fsGroup the files belong to root. Only this pod's container and root on the node can reach them.
+            defaultMode: 292 # 0444
             sources:
               - secret:
                   name: flagship-tls
@@ -181,7 +177,7 @@ spec:
                     - {key: trust.crt, path: cluster/trust.crt}
                     - {key: crl.pem, path: cluster/crl.pem}
 ---
-# A drain takes one replica at a time: with both gone, the fleet would take this cluster for lost.
+# A drain evicts one replica at a time: with both gone, the fleet would consider this cluster down.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -191,7 +187,7 @@ metadata:
     app.kubernetes.io/name: flagship
     app.kubernetes.io/part-of: kube-vip-multi-cluster
 spec:
-  # Not minAvailable, with which a single replica could never be drained.
+  # With minAvailable, a single replica could never be drained.
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:

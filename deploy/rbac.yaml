@@ -1,18 +1,19 @@
-# What the daemon may do. No wildcards, and no rights on anybody's workloads or Secrets but where a payload may run.
+# The daemon's RBAC permissions. There are no wildcards, and no access to workloads or Secrets outside payload
+# namespaces.
 #
-# Everywhere: its own objects (a MultiCluster may live in any namespace), their Events, and the addresses of Services
-# (spec.serviceRef). In its own namespace: the Leases of its replicas. In the namespaces of payloads: the built-in role
-# `edit`, given by one RoleBinding for each; the one below is for `default`. For another namespace:
+# Cluster-wide: MultiClusters, their Events, and Service addresses (spec.serviceRef). In its own namespace: Leases. In
+# each payload namespace: the built-in role `edit`, through a RoleBinding. This file binds `default`. To add a
+# namespace:
 #
 #   kubectl create rolebinding kube-vip-multi-cluster-payloads --namespace NAMESPACE --clusterrole=edit \
 #     --serviceaccount=kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager
 #
-# Not a ClusterRoleBinding: with `edit` in kube-system one can impersonate its ServiceAccounts, read its Secrets and
-# run pods there, which is as much as being an administrator.
+# Do not use a ClusterRoleBinding: `edit` in kube-system allows impersonating its ServiceAccounts, reading its Secrets
+# and running pods there, which amounts to cluster-admin.
 #
 # `edit` covers Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods, Services, Ingresses, NetworkPolicies,
-# ConfigMaps, Secrets, PersistentVolumeClaims and more, and the kinds of operators that add theirs to it. For other
-# kinds see deploy/extra/payload-kinds.yaml. `flagship check` names what is missing.
+# ConfigMaps, Secrets, PVCs and more, plus the custom resources that operators aggregate into it. For other kinds, see
+# deploy/extra/payload-kinds.yaml. `flagship check` lists missing permissions.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -30,19 +31,19 @@ metadata:
     app.kubernetes.io/name: flagship
     app.kubernetes.io/part-of: kube-vip-multi-cluster
 rules:
-  # Members: watched; patched for the finalizer and to take an operator's annotation off once it is obeyed.
+  # patch sets the finalizer and removes a command annotation once it has been carried out.
   - apiGroups: [kube-vip.io]
     resources: [multiclusters]
     verbs: [get, list, watch, patch]
-  # The status is also the member's durable memory: votes, terms, the fleet's configuration.
+  # The status also persists the member's votes, terms and fleet configuration.
   - apiGroups: [kube-vip.io]
     resources: [multiclusters/status]
     verbs: [get, patch]
-  # Needed where the API server guards owner references (OwnerReferencesPermissionEnforcement).
+  # Required by the OwnerReferencesPermissionEnforcement admission plugin.
   - apiGroups: [kube-vip.io]
     resources: [multiclusters/finalizers]
     verbs: [update]
-  # What happened, for `kubectl describe`.
+  # Events, shown by `kubectl describe`.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
@@ -50,7 +51,7 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch]
-  # Mode Quorum with many fleets: a stop is tried again when something changes that could refuse it.
+  # In Quorum mode with many fleets, the daemon repeats its dry run of a stop when a policy or role changes.
   - apiGroups: [admissionregistration.k8s.io]
     resources:
       - mutatingwebhookconfigurations
@@ -61,7 +62,7 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [clusterrolebindings, clusterroles, rolebindings, roles]
     verbs: [list, watch]
-  # Whether the only API server runs on one node with the daemon, and whether the classes are there that a payload names.
+  # To detect that the only API server shares a node with the daemon, and that classes used by a payload are missing.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list]
@@ -71,11 +72,11 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [ingressclasses]
     verbs: [get]
-  # Whether a PVC with a volumeName would bind here.
+  # To check that a PVC with a volumeName would bind.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get]
-  # The preflight, which also lists nodes: with a node autoscaler, missing capacity is only a warning.
+  # To detect a node autoscaler: with one, missing capacity is only a warning in the preflight.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [cluster-autoscaler-status]
@@ -97,8 +98,8 @@ subjects:
     name: kube-vip-multi-cluster-controller-manager
     namespace: kube-vip-multi-cluster-system
 ---
-# A CronJob is given the time of its last run in another cluster, so that a move loses no run. `edit` lacks this
-# permission. Added to `edit`, it holds only where that role is bound, and whoever has it can already start any run.
+# Lets the daemon carry a CronJob's last run time over from another cluster, so that a failover skips no run. It is
+# aggregated into `edit`, so it applies only where that role is bound, to subjects that can already start Jobs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -121,7 +122,7 @@ metadata:
     app.kubernetes.io/name: flagship
     app.kubernetes.io/part-of: kube-vip-multi-cluster
 rules:
-  # Of several replicas, one acts for a member. With list and watch, one Lease per replica is renewed for all members.
+  # Leases select the active replica for each member. With list and watch, a replica renews one Lease for all members.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, delete]
@@ -143,7 +144,7 @@ subjects:
     name: kube-vip-multi-cluster-controller-manager
     namespace: kube-vip-multi-cluster-system
 ---
-# Payloads of MultiClusters in `default`. Delete it if there are none, and bind the namespaces that have some.
+# For payloads in `default`. Delete this binding if you have none there, and bind the namespaces that you use.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

@@ -17,7 +17,7 @@ shift 3
 [[ $image =~ ^[a-z0-9][A-Za-z0-9._:/-]*:[A-Za-z0-9._-]+$ ]] || fail "IMG is not NAME:TAG: $image"
 for tool in cargo git jq helm buildah; do command -v $tool >/dev/null || fail "$tool is not in PATH"; done
 [ -z "$(git status --porcelain)" ] || fail 'commit your changes first: the source archive is made of the last commit'
-[ ! -e "$dist" ] || fail "$dist is there already: remove it, or name another DIST"
+[ ! -e "$dist" ] || fail "$dist already exists: remove it, or set another DIST"
 if $check; then exit; fi
 
 version=$(cargo metadata --no-deps --format-version 1 | jq -r '.packages[] | select(.name == "flagship").version')
@@ -56,8 +56,8 @@ spec:
   version: v$version
   shortDescription: Fail a workload over between clusters
   description: |
-    Installs and operates Flagship, which keeps one workload running in exactly
-    one of several Kubernetes clusters.
+    Installs and operates Flagship, which runs a workload in one of several
+    Kubernetes clusters and moves it to another when that cluster fails.
   platforms:
 YAML
 

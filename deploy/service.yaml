@@ -1,5 +1,5 @@
-# Where the daemons of other clusters reach this one. `flagship install` and the chart have it. install.yaml does not,
-# so that `kubectl expose` can make a Service of this name after it.
+# Exposes the daemon to other clusters. `flagship install` and the chart include this Service. install.yaml does not, so
+# that you can create your own with `kubectl expose`.
 apiVersion: v1
 kind: Service
 metadata:

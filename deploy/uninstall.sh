@@ -1,6 +1,6 @@
 #!/bin/sh
-# Removes Flagship from the cluster of the current context. Refuses while a MultiCluster is there: what becomes of its
-# payload is for a person to say, and needs the daemon. See docs/install.md.
+# Removes Flagship from the cluster of the current context. It stops if a MultiCluster exists: you must decide what
+# happens to its payload while the daemon is still running. See docs/install.md.
 set -eu
 kubectl=${KUBECTL:-kubectl}
 deploy=$(dirname "$0")
@@ -11,7 +11,7 @@ payloads=kube-vip-multi-cluster-payloads
 fencing=kube-vip-multi-cluster-fencing
 follow=kube-vip-multi-cluster-follow
 
-# Every answer is an assignment of its own: a question that is not answered ends the script there.
+# Each query is assigned to a variable, so that `set -e` stops the script if it fails.
 
 # `NAMESPACE NAME` of each MultiCluster.
 members() {
@@ -20,7 +20,7 @@ members() {
     go-template='{{range .items}}{{.metadata.namespace}} {{.metadata.name}}{{"\n"}}{{end}}'
 }
 
-# What this prints ($2) of each binding of kind $1 that gives the daemon's ServiceAccount a role.
+# Prints the template $2 for each binding of kind $1 that has the daemon's ServiceAccount as a subject.
 bindings() {
   subject="(eq .kind \"ServiceAccount\") (eq .name \"$account\") (eq .namespace \"$system\")"
   $kubectl get "$1" --all-namespaces --output \
@@ -30,14 +30,14 @@ bindings() {
 members=$(members)
 if [ -n "$members" ]; then
   {
-    echo 'Nothing was removed: this cluster has MultiClusters. For each, choose what becomes of its payload,'
-    echo 'while the daemon runs:'
+    echo 'Nothing was removed: this cluster has MultiClusters. Delete them while the daemon is still'
+    echo 'running, and choose what happens to each payload:'
     echo "$members" | while read -r namespace name; do
       echo
       echo "  $namespace/$name"
-      echo '  - it moves to another member, or is deleted here if this is the last one:'
+      echo '  - move it to another member, or delete it if this is the last member:'
       echo "      $kubectl delete multicluster --namespace $namespace $name"
-      echo '  - it stays as it is (only for the last member of the fleet):'
+      echo '  - keep it running here (only for the last member of the fleet):'
       echo "      $kubectl patch multicluster --namespace $namespace $name --type merge \\"
       echo "        --patch '{\"spec\":{\"apply\":{\"deletionPolicy\":\"Orphan\"}}}'"
       echo "      $kubectl delete multicluster --namespace $namespace $name"
@@ -53,8 +53,8 @@ claims=$($kubectl get persistentvolumeclaims --namespace "$system" --output name
 admission=$($kubectl get --raw /apis/admissionregistration.k8s.io/v1)
 
 $kubectl delete --ignore-not-found -f "$deploy/manager.yaml"
-# They were made by hand for namespaces of payloads. Left behind, they give `edit` to whoever makes a ServiceAccount of
-# that name again.
+# RoleBindings in payload namespaces may have been created by hand. If left behind, they grant `edit` to anyone who
+# recreates the ServiceAccount.
 others=$(
   echo "$in_namespaces" | while read -r namespace name; do
     case "$namespace/$name" in
@@ -73,32 +73,32 @@ others=$(
 )
 last=namespace.yaml
 if [ -n "$claims" ]; then
-  echo "Namespace $system stays, as it holds claims with data." >&2
+  echo "Keeping namespace $system because it contains PVCs." >&2
   last=service.yaml
 fi
 $kubectl delete --ignore-not-found -f "$deploy/extra/fencing.yaml" -f "$deploy/rbac.yaml" -f "$deploy/$last"
 if [ -n "$others" ]; then
   {
     echo
-    echo "These bindings are not of this installation, and give their rights to whoever makes a ServiceAccount"
-    echo "$account in $system again. To take them away:"
+    echo "These bindings were not created by this installation. They grant permissions to anyone who recreates the"
+    echo "ServiceAccount $account in $system. To remove them:"
     echo "$others"
   } >&2
 fi
 
-# Deleting the CRD deletes these too, and their finalizers would wait for a daemon for ever.
+# Deleting the CRD also deletes any new MultiClusters, whose finalizers would block forever without a daemon.
 members=$(members)
 if [ -n "$members" ]; then
   {
     echo
-    echo 'The daemon is removed, but the CRD stays: these MultiClusters were made meanwhile:'
+    echo 'The daemon was removed, but the CRD was kept because these MultiClusters were created in the meantime:'
     echo "$members" | sed 's/^/  /'
     echo "Install Flagship again ($kubectl apply -f $deploy/install.yaml), delete them, then run this again."
   } >&2
   exit 1
 fi
-# A fencing policy that outlives the CRD cannot be evaluated, and then refuses everybody's writes to what was the
-# payload. Kubernetes has these kinds from 1.30 on.
+# A fencing policy that outlives the CRD cannot be evaluated, and then rejects all writes to the former payload. These
+# kinds exist since Kubernetes 1.30.
 case "$admission" in
 *validatingadmissionpolicies*)
   $kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies \

@@ -1,9 +1,10 @@
-# The rights for spec.election.fencing: AdmissionPolicy, by which the API server itself refuses what a daemon writes that
-# was replaced while it was stopped. Only where a MultiCluster asks for it: the condition Fenced says so.
+# RBAC permissions for spec.election.fencing: AdmissionPolicy, with which the API server rejects writes from a daemon
+# that froze and was replaced. Apply this file only if a MultiCluster uses fencing; its Fenced condition reports the
+# result.
 #
-# Not in install.yaml, as it is much: who may write these policies can make the API server refuse any request, and no
-# rule of RBAC narrows that down (a right to create cannot be given for names). The daemon writes one policy and one
-# binding for each such MultiCluster, named flagship.NAMESPACE.NAME, which concern its own writes to labelled objects only.
+# It is not part of the default installation: permission to write admission policies allows blocking any request, and
+# RBAC cannot restrict `create` by name. For each such MultiCluster the daemon writes one policy and one binding, named
+# flagship.NAMESPACE.NAME, which match only its own writes to labelled objects.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -14,7 +15,7 @@ rules:
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
     verbs: [get, list, create, patch, delete]
-  # The definition owns them, so that they go with it.
+  # The CRD owns the policies, so they are garbage collected with it.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [multiclusters.kube-vip.io]

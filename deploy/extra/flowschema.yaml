@@ -1,5 +1,5 @@
-# API Priority and Fairness for the daemon. Without this it shares the level workload-low with all other ServiceAccounts, where
-# a busy operator can delay its Leases until a replica gives up its members.
+# API Priority and Fairness for the daemon. By default it shares the workload-low level with all other ServiceAccounts,
+# where a busy operator can delay its Lease renewals until a replica loses its Lease.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema
 metadata:

@@ -1,7 +1,7 @@
-# The rights for spec.follow. Apply them to the MultiCluster's namespace: kubectl apply -n NAMESPACE -f follow.yaml
+# RBAC permissions for spec.follow. Apply to the MultiCluster's namespace: kubectl apply -n NAMESPACE -f follow.yaml
 #
-# Kubernetes leaves them out of the role `edit`, and so do we: whoever writes endpoints can send a gateway's traffic to any
-# address, past network policies. With these rights, so can whoever may edit a MultiCluster in that namespace.
+# They are not in `edit` or the default installation: writing EndpointSlices allows sending a gateway's traffic to any
+# address, bypassing network policies. With this Role, anyone who can edit a MultiCluster in the namespace can do that.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,9 +1,9 @@
-# An example: rights for payloads with kinds that `edit` does not cover. List only what your payloads hold; the daemon
-# needs all of these verbs for each kind. It can give away only what it has: to apply Roles it must have their rights
-# itself. The kind of an operator is often in `edit` already (label rbac.authorization.k8s.io/aggregate-to-edit).
+# Example RBAC permissions for payload kinds that `edit` does not cover. List only the kinds that your payloads contain;
+# the daemon needs all of these verbs for each. To apply a Role, the daemon must hold every permission in it. Many
+# operators already add their kinds to `edit` (label rbac.authorization.k8s.io/aggregate-to-edit).
 #
-# Kinds outside of namespaces (Namespaces, CustomResourceDefinitions …) need a ClusterRoleBinding instead, and the
-# daemon's flag --allow-cross-namespace=true.
+# Cluster-scoped kinds, such as Namespaces and CRDs, need a ClusterRoleBinding instead, and the daemon's flag
+# --allow-cross-namespace=true.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

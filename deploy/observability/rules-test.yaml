@@ -1,5 +1,6 @@
 # promtool test rules rules-test.yaml
-# Samples are a minute apart. Each check lists all that fires, so an alert that fires by mistake fails it too.
+# Samples are a minute apart. Each check lists all that fires, so an alert that fires by mistake fails it too,
+# and so does one without the `namespace` label.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
@@ -16,7 +17,7 @@ tests:
       - {series: 'flagship_payload_ready{callsign="well", member="cut-off"}', values: 0x9}
     promql_expr_test:
       - eval_time: 1m
-        expr: &firing group without (alertstate, severity) (ALERTS{alertstate="firing"})
+        expr: &firing group without (alertstate, severity, namespace) (ALERTS{alertstate="firing", namespace="kube-vip-multi-cluster-system"})
         exp_samples: []
       - eval_time: 2m
         expr: *firing

@@ -1,7 +1,8 @@
-# Rules for the Prometheus of one cluster, and for one that sees several with a label `cluster`: docs/monitoring.md
+# Rules for a single-cluster Prometheus, and for a global one whose series have a `cluster` label (docs/monitoring.md).
+# Every alert has a `namespace` label, because an AlertmanagerConfig only receives alerts for its own namespace.
 #
-# A series that ends while a Prometheus restarts stays visible for five minutes. Hence the clauses `unless`, which drop
-# what the same member contradicts.
+# A series that ends while Prometheus restarts stays visible for five minutes. The `unless` clauses drop such a stale
+# series when the same member reports the opposite.
 groups:
   - name: flagship
     rules:
@@ -32,16 +33,16 @@ groups:
           group by (callsign) (callsign:flagship_payload_ready:max or member:flagship_condition:max)
           unless on (callsign) (flagship_leader_info or member:flagship_role:max{role=~"Leader|Stopping"})
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: No member of fleet {{ $labels.callsign }} that is seen from here knows a leader.
+          summary: Fleet {{ $labels.callsign }} has no leader, according to the members that this Prometheus scrapes.
           runbook: docs/troubleshooting.md#flagshipnoleader
       - alert: FlagshipTwoLeaders
         expr: callsign:flagship_leaders:count > 1
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: Fleet {{ $labels.callsign }} has {{ $value }} leaders, and each runs the payload.
+          summary: Fleet {{ $labels.callsign }} has {{ $value }} leaders, and each is running the payload (split brain).
           runbook: docs/troubleshooting.md#flagshiptwoleaders
       - alert: FlagshipPayloadNowhere
         expr: |
@@ -50,9 +51,9 @@ groups:
           and on (cluster, callsign, member) flagship_payload_objects == 0
           unless on (cluster, callsign, member) flagship_condition{condition="PayloadApplied", status="True"}
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: "{{ $labels.member }} leads fleet {{ $labels.callsign }} and has applied nothing."
+          summary: '{{ $labels.member }} is the leader of fleet {{ $labels.callsign }} but has not applied any of the payload.'
           runbook: docs/troubleshooting.md#flagshippayloadnowhere
       - alert: FlagshipPayloadNotReady
         expr: |
@@ -62,9 +63,9 @@ groups:
             member:flagship_role:max{role="Leader"} and on (cluster, callsign, member) flagship_condition{reason="ApiUnreachable"}
           )
         for: 5m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: The payload of fleet {{ $labels.callsign }} is not known to serve anywhere.
+          summary: No cluster reports that the payload of fleet {{ $labels.callsign }} is serving.
           runbook: docs/troubleshooting.md#flagshippayloadnotready
       # A crash loop serves for moments, which must not resolve the alert.
       - alert: FlagshipBadRelease
@@ -72,25 +73,25 @@ groups:
           group by (cluster, callsign, member, reason) (
             max_over_time(member:flagship_condition:max{condition="Serving", reason=~"BadRelease|FailedInTwoClusters"}[3m])
           )
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: "The payload of fleet {{ $labels.callsign }} does not serve, and no failover will follow: {{ $labels.reason }}."
+          summary: The payload of fleet {{ $labels.callsign }} is not serving, and Flagship will not fail over because that would not help ({{ $labels.reason }}).
           runbook: docs/troubleshooting.md#flagshipbadrelease
       - alert: FlagshipHandoverStuck
         expr: group by (cluster, callsign, member) (member:flagship_role:max{role="Stopping"} or flagship_condition{reason="LeftBehind"})
         for: 5m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: "{{ $labels.member }} has to stop the payload of fleet {{ $labels.callsign }}, and it is still there."
+          summary: '{{ $labels.member }} is giving up or has lost the leadership of fleet {{ $labels.callsign }}, but its payload has not stopped.'
           runbook: docs/troubleshooting.md#flagshiphandoverstuck
       - alert: FlagshipNotFollowed
         expr: |
           group by (cluster, callsign, member) (member:flagship_condition:max{condition="Followed", status="False", reason!="NoStandbyAddress"})
           unless on (cluster, callsign, member) flagship_condition{condition="Followed", status="True"}
         for: 5m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: A Service at {{ $labels.member }} does not follow the lead of fleet {{ $labels.callsign }}.
+          summary: A spec.follow Service on {{ $labels.member }} does not route to the leader of fleet {{ $labels.callsign }}.
           runbook: docs/troubleshooting.md#flagshipnotfollowed
       # Pods that are gone leave no `up` behind, so a cluster is remembered for a day.
       - alert: FlagshipDaemonDown
@@ -102,36 +103,36 @@ groups:
           or up{job="flagship-federate"} == 0
           or on () absent(job:flagship_processes:count{job!="flagship-witness"})
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: No daemon answers{{ with or $labels.cluster $labels.instance }} in {{ . }}{{ end }}, so nobody may be there to stop a payload.
+          summary: No Flagship daemon is reachable{{ with or $labels.cluster $labels.instance }} in {{ . }}{{ end }}. Its payloads may keep running after a failover.
           runbook: docs/troubleshooting.md#flagshipdaemondown
 
-      # The next fault would hurt.
+      # The payload is at risk if anything else fails.
       - alert: FlagshipRolloutStuck
         expr: |
           group by (cluster, callsign, member) (member:flagship_condition:max{condition="Serving", reason="RolloutStuck"})
           unless on (cluster, callsign, member) flagship_condition{condition="Ready", status="True", reason!="Suspended"}
         for: 2m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: A rollout of fleet {{ $labels.callsign }} is stuck. Its old pods serve, but would not survive a failover.
+          summary: A rollout in fleet {{ $labels.callsign }} is stuck. The old pods are still serving, but a failover would not recreate them.
           runbook: docs/troubleshooting.md#flagshiprolloutstuck
       - alert: FlagshipPayloadDegraded
         expr: |
           group by (cluster, callsign, member) (member:flagship_condition:max{condition="Serving", reason="Degraded"})
           unless on (cluster, callsign, member) flagship_condition{condition="Ready", status="True", reason!="Suspended"}
         for: 2m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: The payload of fleet {{ $labels.callsign }} serves, but part of it is not ready.
+          summary: The payload of fleet {{ $labels.callsign }} is serving, but part of it is not ready.
           runbook: docs/troubleshooting.md#flagshippayloaddegraded
       - alert: FlagshipNoSuccessor
         expr: min by (callsign) (flagship_successors) == 0
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: Nobody is fit to take over fleet {{ $labels.callsign }}.
+          summary: Fleet {{ $labels.callsign }} cannot fail over because no standby is able to take over.
           runbook: docs/troubleshooting.md#flagshipnosuccessor
       - alert: FlagshipNotProtected
         expr: |
@@ -139,18 +140,19 @@ groups:
           and on (cluster, callsign, member) flagship_mode{mode="Quorum"} == 1
           unless on (cluster, callsign, member) flagship_condition{condition="SplitBrainProtected", status="True"}
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: Fleet {{ $labels.callsign }} is in mode Quorum, but {{ $labels.member }} says that two payloads are possible.
+          summary: Fleet {{ $labels.callsign }} is in Quorum mode, but {{ $labels.member }} reports that it is not protected against split brain.
           runbook: docs/troubleshooting.md#flagshipnotprotected
       - alert: FlagshipMemberDown
         expr: group by (callsign, peer) (flagship_peer_down unless on (cluster, callsign, member) flagship_members{state="Down"} == 0)
         for: 2m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: "{{ $labels.peer }} of fleet {{ $labels.callsign }} is down or cut off."
+          summary: Member {{ $labels.peer }} of fleet {{ $labels.callsign }} is down or unreachable.
           runbook: docs/troubleshooting.md#flagshipmemberdown
-      # With an overloaded API server the last three take turns, and a label that changes would start the wait anew.
+      # With an overloaded API server the last three reasons alternate, and a changing label would reset the `for`
+      # timer.
       - alert: FlagshipMemberStalled
         expr: |
           group by (cluster, callsign, member, reason) (member:flagship_condition:max{condition="Stalled", status="True"})
@@ -159,42 +161,42 @@ groups:
             member:flagship_condition:max{condition="Ready", reason=~"ApiUnreachable|ApiReadOnly|PayloadFailed"}
           )
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: '{{ $labels.member }} of fleet {{ $labels.callsign }} needs help: {{ or $labels.reason "its API requests fail" }}.'
+          summary: 'Member {{ $labels.member }} of fleet {{ $labels.callsign }} is stalled: {{ or $labels.reason "its API requests are failing" }}.'
           runbook: docs/troubleshooting.md#flagshipmemberstalled
       - alert: FlagshipNoMember
         expr: job:flagship_processes:count unless on (cluster, job) (flagship_role or flagship_condition or flagship_witness_fleet_limit)
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: "{{ $labels.job }} runs{{ with $labels.cluster }} in {{ . }}{{ end }}, and serves no member."
+          summary: '{{ $labels.job }} is running{{ with $labels.cluster }} in {{ . }}{{ end }} but is not a member of any fleet.'
           runbook: docs/troubleshooting.md#flagshipnomember
       - alert: FlagshipWitnessFull
         expr: max by (cluster, job) (flagship_witness_fleets >= 0.8 * flagship_witness_fleet_limit)
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: The witness {{ $labels.job }} has {{ $value }} fleets, at least 80 % of its limit.
+          summary: The witness {{ $labels.job }} serves {{ $value }} fleets, at least 80 % of its --max-fleets limit.
           runbook: docs/troubleshooting.md#flagshipwitnessfull
       - alert: FlagshipPaused
         expr: max by (callsign) (flagship_paused) == 1
         for: 5m
-        labels: {severity: info}
+        labels: {severity: info, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: Failovers of fleet {{ $labels.callsign }} are paused.
+          summary: Failover is paused for fleet {{ $labels.callsign }}.
           runbook: docs/troubleshooting.md#flagshippaused
-      # By their share of the lifetime, as a certificate may last an hour or a year. SPIRE renews a certificate when half
-      # is left and an authority when a sixth is; cert-manager both when a third is.
+      # Thresholds are a share of the lifetime, which may be an hour or a year. SPIRE renews a certificate with half of
+      # its lifetime left and a CA with a sixth; cert-manager renews both with a third.
       - alert: FlagshipCertificateExpiring
         expr: |
           min by (cluster, callsign, member) (
             flagship_certificate_expiry_timestamp_seconds - time() < clamp_max(flagship_certificate_lifetime_seconds * 0.15, 30 * 86400)
           )
         for: 2m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: The certificate of {{ $labels.member }} in fleet {{ $labels.callsign }} is overdue for renewal.
+          summary: The certificate of {{ $labels.member }} in fleet {{ $labels.callsign }} expires soon or has expired.
           runbook: docs/troubleshooting.md#flagshipcertificateexpiring
       - alert: FlagshipAuthorityExpiring
         expr: |
@@ -202,21 +204,22 @@ groups:
             flagship_authority_expiry_timestamp_seconds - time() < clamp_max(flagship_authority_lifetime_seconds * 0.1, 90 * 86400)
           )
         for: 2m
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: An authority of fleet {{ $labels.callsign }} is overdue for renewal.
+          summary: A CA certificate of fleet {{ $labels.callsign }} expires soon or has expired.
           runbook: docs/troubleshooting.md#flagshipauthorityexpiring
 
-      # What has happened. By the term, as flagship_leader_changes_total also counts a leader that resumes after a restart.
+      # Past events. Counts terms, because flagship_leader_changes_total also counts a leader that resumes after a
+      # restart.
       - alert: FlagshipFlapping
         expr: changes(callsign:flagship_term:max[1h]) > 4
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: The lead of fleet {{ $labels.callsign }} has moved {{ $value }} times within an hour.
+          summary: The leader of fleet {{ $labels.callsign }} changed {{ $value }} times in the last hour.
           runbook: docs/troubleshooting.md#flagshipflapping
       - alert: FlagshipHadTwoLeaders
         expr: sum by (callsign) (increase(flagship_splits_total[15m])) > 0
-        labels: {severity: warning}
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:
-          summary: Two leaders of fleet {{ $labels.callsign }} have met, so the payload has run twice.
+          summary: Fleet {{ $labels.callsign }} recently had two leaders, so the payload ran in two clusters.
           runbook: docs/troubleshooting.md#flagshiphadtwoleaders

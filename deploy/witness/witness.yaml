@@ -1,9 +1,9 @@
-# A witness as a Deployment in a third cluster, which needs nothing else of Flagship: docs/witness.md. Before it:
+# Runs a witness in a third cluster, which needs no other part of Flagship (docs/witness.md). To install it:
 #
 #   flagship pki add-member --fleet federation --member witness --out pki --namespace flagship-witness
 #   kubectl apply -f witness.yaml && kubectl apply -f pki/witness/secret.yaml
 #
-# Change --callsign and --fleet below, or replace both by --cluster-name. The image is that of the daemon.
+# Edit --callsign and --fleet below, or replace both with --cluster-name. The witness uses the daemon's image.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -14,8 +14,8 @@ metadata:
     pod-security.kubernetes.io/audit: restricted
     pod-security.kubernetes.io/warn: restricted
 ---
-# What it voted. It has to survive the node, so that a volume on the node itself (hostPath, emptyDir, local) is not
-# enough; and it must not be restored from a snapshot or a backup.
+# Stores the witness's votes. The volume must outlive the node, so hostPath, emptyDir and local volumes are not enough.
+# Never restore it from a snapshot or a backup.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -24,7 +24,7 @@ metadata:
   labels:
     app.kubernetes.io/name: flagship-witness
 spec:
-  # One node at a time. Where the storage class has it, ReadWriteOncePod is better still.
+  # Use ReadWriteOncePod if the storage class supports it.
   accessModes: [ReadWriteOnce]
   resources:
     requests:
@@ -38,10 +38,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flagship-witness
 spec:
-  # Never more: two witnesses with one record would be two voters with one name. The lock in the state directory refuses
-  # the second, and so does the fleet.
+  # Do not scale up: two replicas would vote under one name. The lock in the state directory and the fleet both reject a
+  # second one.
   replicas: 1
-  # The old pod ends before the new one starts.
+  # Stop the old pod before starting the new one.
   strategy:
     type: Recreate
   selector:
@@ -54,15 +54,13 @@ spec:
     spec:
       # It never talks to the API server.
       automountServiceAccountToken: false
-      # A Service named `flagship` would appear as FLAGSHIP_… settings.
+      # Otherwise a Service named `flagship` would inject FLAGSHIP_… variables, which the witness reads as flags.
       enableServiceLinks: false
-      # SIGTERM takes up to 4 s.
+      # Shutdown takes up to 4 s.
       terminationGracePeriodSeconds: 15
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        # So that it may write its state and read its key, which others on the node may not.
+        # Makes the state volume writable. Remove this line on OpenShift, which assigns its own (docs/platforms.md).
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
@@ -74,7 +72,7 @@ spec:
           args:
             - witness
             - --callsign=federation
-            # Members of the fleet that can be dialled from here; without this flag they have to dial the witness.
+            # Members that the witness can connect to. Without this flag, they must connect to the witness.
             - --fleet=172.18.100.100:9990,172.18.100.200:9990
             - --listen=:9990
             - --tls-dir=/etc/flagship/tls
@@ -88,7 +86,7 @@ spec:
               containerPort: 8080
             - name: health
               containerPort: 8081
-          # Healthy: the process answers, and each node runs.
+          # Checks that the process responds and each fleet's voter is running.
           livenessProbe:
             httpGet:
               path: /healthz
@@ -96,8 +94,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          # Ready: its records were read. It does not depend on certificates: a pod that is not ready is taken out of its
-          # Service, and the fleets that have theirs would lose their witness.
+          # Ready once the voting records are loaded. A missing certificate does not count: an unready pod is removed
+          # from its Service, and the other fleets would lose their witness.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -105,7 +103,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
-          # No limit on CPU: throttling looks like a pause to the rest of the fleet.
+          # No CPU limit: to its peers, a throttled witness looks frozen.
           resources:
             requests:
               cpu: 10m
@@ -125,7 +123,7 @@ spec:
             - name: state
               mountPath: /var/lib/flagship-witness
       volumes:
-        # Optional: without it the witness waits, and its log says which command makes it.
+        # The Secret is optional: without it the witness waits, and logs the command that creates it.
         - name: tls
           secret:
             secretName: flagship-tls
@@ -135,8 +133,8 @@ spec:
           persistentVolumeClaim:
             claimName: flagship-witness-state
 ---
-# For members that dial the witness. Not needed if --fleet names members that can be dialled from here: one direction is
-# enough. With an address that stays, tell the members of it: --service-address.
+# For members that connect to the witness. You do not need it if the witness can reach the members in --fleet: one
+# direction is enough. If the address is stable, advertise it with --service-address.
 apiVersion: v1
 kind: Service
 metadata:

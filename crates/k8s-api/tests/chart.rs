@@ -44,6 +44,11 @@ fn block(action: &str, lines: &str) -> String {
     ["{{- ", action, " }}\n", lines, "{{- end }}\n"].concat()
 }
 
+/// A field that is left out unless the value of the same name in `values` is set.
+fn field(indent: usize, name: &str, values: &str) -> String {
+    block(&format!("with {values}.{name}"), &format!("{:indent$}{name}: {{{{ toJson . }}}}\n", ""))
+}
+
 fn manager() -> Template {
     let resources = "resources:
             requests:
@@ -51,6 +56,15 @@ fn manager() -> Template {
               memory: 64Mi
             limits:
               memory: 1Gi";
+    let pod_security = "securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault";
+    let container_security = "securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]";
     let fleet = r#"              - secret:
                   name: {{ quote .secretName }}
                   optional: true
@@ -67,11 +81,12 @@ fn manager() -> Template {
         .replace("IfNotPresent", "{{ .Values.image.pullPolicy }}")
         .replace("\n        kubernetes.io/os: linux", " {{ toJson .Values.nodeSelector }}")
         .replace(resources, "resources: {{ toJson .Values.resources }}")
+        .replace(pod_security, r#"securityContext: {{ include "flagship.podSecurityContext" . }}"#)
+        .replace(container_security, r#"securityContext: {{ include "flagship.securityContext" . }}"#)
+        .after("\n      labels:\n", &block("with .Values.podLabels", "{{- toYaml . | nindent 8 }}\n"))
+        .after("enableServiceLinks: false\n", &field(6, "affinity", ".Values"))
         .after("annotations:\n", &block("with .Values.podAnnotations", "{{- toYaml . | nindent 8 }}\n"))
-        .after(
-            "enableServiceLinks: false\n",
-            &block("with .Values.imagePullSecrets", "      imagePullSecrets: {{ toJson . }}\n"),
-        )
+        .after("enableServiceLinks: false\n", &field(6, "imagePullSecrets", ".Values"))
         .after("tolerations:\n", &block("range .Values.tolerations", "        - {{ toJson . }}\n"))
         .after("=:8080\n", &block("range .Values.extraArgs", "            - {{ quote . }}\n"))
         // In parentheses, as the values of an earlier release have no `lockdown` under `--reuse-values`.
@@ -99,10 +114,20 @@ fn rbac() -> Template {
 }
 
 fn service() -> Template {
+    let value = |indent, name| field(indent, name, ".Values.service");
+    let spec = ["loadBalancerIP", "loadBalancerClass", "loadBalancerSourceRanges", "externalTrafficPolicy"];
     Template::of("service.yaml")
-        .after("metadata:\n", &block("with .Values.service.annotations", "  annotations: {{ toJson . }}\n"))
-        .after("spec:\n", &block("with .Values.service.loadBalancerIP", "  loadBalancerIP: {{ quote . }}\n"))
+        .after("metadata:\n", &value(2, "annotations"))
+        .after("labels:\n", &block("with .Values.service.labels", "{{- toYaml . | nindent 4 }}\n"))
+        .after("spec:\n", &spec.map(|name| value(2, name)).concat())
+        .after("targetPort: 9990\n", &value(6, "nodePort"))
         .replace("type: LoadBalancer", "type: {{ .Values.service.type }}")
+}
+
+fn follow() -> Template {
+    let objects = Template::of("extra/follow.yaml").0;
+    let objects = objects.replace("metadata:\n", "metadata:\n  namespace: {{ quote . }}\n");
+    Template(format!("---\n{objects}")).within("range (.Values.follow).namespaces")
 }
 
 /// Helm makes the namespace of a release itself. It stays in any case, as the certificates are in it.
@@ -129,6 +154,7 @@ fn the_templates_are_the_manifests_with_values() {
         ("manager", manager()),
         ("service", service()),
         ("fencing", fencing),
+        ("follow", follow()),
         ("crd", crd()),
     ] {
         is_fresh(&format!("chart/templates/{name}.yaml"), &format!("{head}{text}"));

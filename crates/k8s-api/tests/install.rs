@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 const HEAD: &str = "\
 # Everything that Flagship needs in a cluster: kubectl apply -f deploy/install.yaml
 #
-# Made from the files that deploy/kustomization.yaml lists: UPDATE=1 cargo test -p flagship-k8s-api
-# Do not `kubectl delete -f` it while there are MultiClusters: docs/install.md says how Flagship is removed.
+# Generated from the files that deploy/kustomization.yaml lists: UPDATE=1 cargo test -p flagship-k8s-api
+# Do not `kubectl delete -f` it while there are MultiClusters: see docs/install.md for how to uninstall.
 ";
 /// What `kubectl apply` copies into an annotation, all of which together may have this size.
 const ANNOTATIONS_MAX: usize = 256 * 1024;
@@ -140,11 +140,29 @@ fn one_image_and_one_rust() {
         "the Dockerfile has another Rust than {rust}"
     );
     assert!(dockerfile.contains(&format!("RUSTUP_TOOLCHAIN={rust} ")));
-    // The same user in the image and in the pod.
-    let user = &deployment["spec"]["template"]["spec"]["securityContext"]["runAsUser"];
-    for file in ["Dockerfile", "deploy/Dockerfile.scratch"] {
-        assert!(read(file).contains(&format!("\nUSER {user}:{user}\n")), "{file}");
+}
+
+/// OpenShift rejects IDs outside the namespace's range. Elsewhere `runAsNonRoot` needs a numeric user in the image.
+#[test]
+fn the_daemon_runs_as_any_user_and_can_read_its_key() {
+    let pod = &of_kind("Deployment")["spec"]["template"]["spec"];
+    assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
+    for field in ["runAsUser", "runAsGroup", "fsGroup", "supplementalGroups", "seLinuxOptions"] {
+        assert!(!pod.to_string().contains(field), "{field}");
     }
+    assert_eq!(pod["volumes"][0]["projected"]["defaultMode"], 0o444, "without fsGroup, root owns the files");
+    for file in ["Dockerfile", "deploy/Dockerfile.scratch"] {
+        assert!(read(file).contains("\nUSER 65532:65532\n"), "{file}");
+    }
+}
+
+/// docs/platforms.md removes the lines with `fsGroup:`.
+#[test]
+fn the_witness_names_no_id_but_the_group_of_its_volume() {
+    let manifest = read("deploy/witness/witness.yaml");
+    let ids: Vec<&str> = manifest.lines().map(str::trim).filter(|line| line.contains("65532")).collect();
+    assert_eq!(ids, ["fsGroup: 65532"]);
+    assert!(!manifest.contains("runAsUser"));
 }
 
 #[test]
@@ -249,7 +267,7 @@ fn uninstall_leaves_the_crd_to_a_multicluster_that_was_made_meanwhile() {
     );
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("the CRD stays") && said.contains("\n  shop late\n"), "{said}");
+    assert!(said.contains("the CRD was kept") && said.contains("\n  shop late\n"), "{said}");
     assert!(deleted.contains("/namespace.yaml") && !deleted.contains("/crds/"), "{deleted}");
 }
 

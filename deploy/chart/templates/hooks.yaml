@@ -4,19 +4,21 @@ kind: Pod
 metadata:
   name: flagship-test
   namespace: kube-vip-multi-cluster-system
+  labels: {{ .Values.podLabels | default dict | toJson }}
   annotations:
     helm.sh/hook: test
 spec:
   {{- include "flagship.hookPod" . | nindent 2 }}
       args: [install, --verify]
 ---
-# `helm uninstall` fails while there is a MultiCluster: without its daemon a payload runs on while another cluster starts
-# it, too. Helm's error has the name of this pod, so the name says what to do.
+# Blocks `helm uninstall` while a MultiCluster exists: without the daemon, its payload keeps running while another
+# cluster starts a second copy. Helm's error shows this pod's name, so the name says what to do.
 apiVersion: v1
 kind: Pod
 metadata:
   name: flagship-delete-multiclusters-first
   namespace: kube-vip-multi-cluster-system
+  labels: {{ .Values.podLabels | default dict | toJson }}
   annotations:
     helm.sh/hook: pre-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -25,7 +27,7 @@ spec:
   {{- include "flagship.hookPod" . | nindent 2 }}
       args: [uninstall, --check]
 ---
-# Both only read.
+# Both hooks have read-only access.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: flagship
     app.kubernetes.io/part-of: kube-vip-multi-cluster
 value: 100000000
-description: The daemon that says whether this cluster's payloads run. It is small.
+description: Keeps the Flagship failover daemon from being preempted by its payloads.
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -32,6 +32,9 @@ spec:
   template:
     metadata:
       labels:
+{{- with .Values.podLabels }}
+{{- toYaml . | nindent 8 }}
+{{- end }}
         app.kubernetes.io/name: flagship
         app.kubernetes.io/part-of: kube-vip-multi-cluster
         control-plane: controller-manager
@@ -47,6 +50,9 @@ spec:
       enableServiceLinks: false
 {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- with .Values.affinity }}
+      affinity: {{ toJson . }}
 {{- end }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       topologySpreadConstraints:
@@ -71,13 +77,7 @@ spec:
           operator: Exists
           effect: NoExecute
           tolerationSeconds: 5
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+      securityContext: {{ include "flagship.podSecurityContext" . }}
       containers:
         - name: manager
           image: {{ include "flagship.image" . }}
@@ -140,11 +140,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          securityContext: {{ include "flagship.securityContext" . }}
           volumeMounts:
             - name: tls
               mountPath: /etc/flagship/tls
@@ -152,7 +148,7 @@ spec:
       volumes:
         - name: tls
           projected:
-            defaultMode: 288 # 0440
+            defaultMode: 292 # 0444
             sources:
               - secret:
                   name: flagship-tls

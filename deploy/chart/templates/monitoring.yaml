@@ -57,10 +57,19 @@ spec:
       interval: 15s
 {{- end }}
 {{- if .rules }}
+{{- $rules := $.Files.Get "rules.yaml" | fromYaml }}
+{{- $alertLabels := .alertLabels | default dict }}
+{{- range $rules.groups }}
+{{- range .rules }}
+{{- if .alert }}
+{{- $_ := mergeOverwrite .labels $alertLabels }}
+{{- end }}
+{{- end }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{- include "flagship.monitoringMetadata" . | nindent 2 }}
-spec: {{- $.Files.Get "rules.yaml" | fromYaml | toYaml | nindent 2 }}
+spec: {{- toYaml $rules | nindent 2 }}
 {{- end }}
 {{- end }}
