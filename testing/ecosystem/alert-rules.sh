@@ -18,6 +18,16 @@ for metric in $metrics; do
   grep -qF "\`$metric\`" "$ROOT/docs/reference/metrics.md" || fail "there is no metric $metric"
 done
 
+step "the dashboard's Leader tile names the leader, or says none"
+jq '.panels[] | select(.title == "Leader").targets[0].expr | sub("\\$callsign"; "a"; "g") | sub("\\$cluster"; ".*"; "g") | {tests: [{
+  interval: "1m",
+  input_series: [{series: "flagship_leader_info{callsign=\"a\", leader=\"east\"}", values: "1 stale"}],
+  promql_expr_test: [
+    {expr: ., eval_time: "0m", exp_samples: [{labels: "{leader=\"east\"}", value: 1}]},
+    {expr: ., eval_time: "1m", exp_samples: [{labels: "{leader=\"none\"}", value: 0}]}
+  ]}]}' "$ROOT/deploy/observability/dashboard.json" >leader-tile.json
+promtool test rules leader-tile.json
+
 # rendered VALUES JQ_CONDITION
 rendered() {
   helm template flagship "$ROOT/deploy/chart" --set "$1" | yq -se --argjson rules "$(yq . "$rules")" '

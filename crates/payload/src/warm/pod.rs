@@ -55,8 +55,9 @@ impl Puller {
                 "imagePullPolicy": "IfNotPresent",
                 "command": ["/flagship-only-pulls-this-image"],
                 "resources": {"requests": {"cpu": "1m", "memory": "1Mi"}, "limits": {"cpu": "10m", "memory": "16Mi"}},
+                // No runAsUser, which OpenShift would reject. The kubelet pulls a root image before it refuses to run it.
                 "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
-                    "runAsNonRoot": true, "runAsUser": 65534, "seccompProfile": {"type": "RuntimeDefault"}},
+                    "runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
             })
         };
         let mut spec = self.spec.clone();
@@ -225,6 +226,7 @@ mod tests {
         assert_eq!(waits("ErrImagePull"), Pull::Retrying("i (ErrImagePull: 401)".into()));
         assert_eq!(waits("ImagePullBackOff"), Pull::Failed("i (ImagePullBackOff: 401)".into()));
         assert_eq!(waits("CreateContainerError"), Pull::Done, "some runtimes look for the command first");
+        assert_eq!(waits("CreateContainerConfigError"), Pull::Done, "the image would run as root");
     }
 
     #[test]
@@ -234,6 +236,7 @@ mod tests {
         for container in pod["spec"]["containers"].as_array().unwrap() {
             assert_eq!(container["command"], json!(["/flagship-only-pulls-this-image"]));
             assert_eq!(container["securityContext"]["runAsNonRoot"], true);
+            assert!(container["securityContext"]["runAsUser"].is_null(), "OpenShift assigns the user");
         }
         assert_eq!(pod["spec"]["automountServiceAccountToken"], false);
         assert!(pod["metadata"]["labels"].get("kube-vip.io/multicluster").is_none(), "it is no payload");
