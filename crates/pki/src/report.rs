@@ -59,6 +59,14 @@ impl CertificateReport {
         ClusterIdentity::among(self.uris.iter().map(String::as_str))
     }
 
+    /// Whether it is still valid, but should be renewed soon. In a report made at `now`, the first warning then says so.
+    pub fn is_due_for_renewal(&self, now: Timestamp) -> bool {
+        let life = self.not_after.as_second() - self.not_before.as_second();
+        let left = self.not_after.as_second() - now.as_second();
+        let is_rotated = self.is_authority && life <= SHORT_LIFE;
+        left > 0 && !is_rotated && left.saturating_mul(100) < life.saturating_mul(RENEW_BELOW_PERCENT)
+    }
+
     /// How long it is still valid: whole days, and more exactly in the last two.
     pub fn time_left(&self, now: Timestamp) -> String {
         let left = self.not_after.as_second() - now.as_second();
@@ -175,14 +183,11 @@ fn report(path: &Path, der: &[u8], certificate: &X509Certificate<'_>, now: Times
 }
 
 fn validity_warnings(report: &CertificateReport, now: Timestamp) -> Vec<String> {
-    let (from, until) = (report.not_before.as_second(), report.not_after.as_second());
-    let left = until - now.as_second();
-    let is_rotated = report.is_authority && until - from <= SHORT_LIFE;
     let what = if report.is_authority { "authority" } else { "certificate" };
     let mut warnings = Vec::new();
-    if left <= 0 {
+    if report.not_after.as_second() <= now.as_second() {
         warnings.push(format!("the {what} expired at {}: issue a new one", report.not_after));
-    } else if !is_rotated && left.saturating_mul(100) < (until - from).saturating_mul(RENEW_BELOW_PERCENT) {
+    } else if report.is_due_for_renewal(now) {
         warnings.push(format!("the {what} expires in {}: renew it", report.time_left(now)));
     }
     if report.not_before > now {

@@ -68,6 +68,8 @@ fn show_reports_identity_and_no_warnings_on_fresh_certificates() {
     assert!(show(&leaf.path, later).unwrap()[0].warnings[0].contains("expires in 64 days"));
     let much_later = Timestamp::now() + Duration::from_secs(400 * 86_400);
     assert!(show(&leaf.path, much_later).unwrap()[0].warnings[0].contains("expired at"));
+    let due = [Timestamp::now(), later, much_later].map(|now| leaf.is_due_for_renewal(now));
+    assert_eq!(due, [false, true, false]);
 }
 
 #[test]

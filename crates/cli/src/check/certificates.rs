@@ -36,6 +36,8 @@ pub(crate) struct Material {
     pub(crate) certificate: Vec<u8>,
     pub(crate) key: Vec<u8>,
     pub(crate) reports: Vec<CertificateReport>,
+    /// When the reports were made.
+    read_at: Timestamp,
 }
 
 /// Where a Secret is.
@@ -118,6 +120,7 @@ fn ca_directory<'a>(callsign: &str, pki: &'a Path) -> &'a Path {
 /// Everything below a directory, as `flagship pki init` writes it or `--tls-dir` holds it.
 pub(crate) fn from_directory(dir: &Path) -> (Vec<Material>, Vec<Finding>) {
     let (mut found, mut findings) = (Vec::new(), Vec::new());
+    let read_at = Timestamp::now();
     for dir in pair_directories(dir) {
         let origin = dir.display().to_string();
         let read = |name: &str| std::fs::read(dir.join(name));
@@ -128,9 +131,18 @@ pub(crate) fn from_directory(dir: &Path) -> (Vec<Material>, Vec<Finding>) {
                 (read_authorities(&dir, names)?, read(names.certificate)?, read(names.key)?);
             Ok::<_, std::io::Error>((authorities, certificate, key))
         })();
-        match (loaded, show(&dir, Timestamp::now())) {
+        match (loaded, show(&dir, read_at)) {
             (Ok((authorities, certificate, key)), Ok(reports)) => {
-                found.push(Material { origin, secret: None, advice, authorities, certificate, key, reports });
+                found.push(Material {
+                    origin,
+                    secret: None,
+                    advice,
+                    authorities,
+                    certificate,
+                    key,
+                    reports,
+                    read_at,
+                });
             }
             (Err(error), _) => findings.push(unreadable(&origin, &error.to_string())),
             (_, Err(error)) => findings.push(unreadable(&origin, &error.to_string())),
@@ -239,7 +251,9 @@ fn read_secret(cluster: &Cluster, namespace: &str, name: &str, secret: Secret) -
         data.remove(key).map(|value| value.0).ok_or_else(|| unreadable(&origin, &format!("has no key {key}")))
     };
     let (authorities, certificate, key) = (take(CA)?, take(CERTIFICATE)?, take(KEY)?);
-    let reports = describe(&authorities, &also, &certificate).map_err(|error| unreadable(&origin, &error))?;
+    let read_at = Timestamp::now();
+    let reports =
+        describe(&authorities, &also, &certificate, read_at).map_err(|error| unreadable(&origin, &error))?;
     let authorities = [authorities, also].join(&b'\n');
     let place = Place {
         context: cluster.context.clone(),
@@ -247,16 +261,21 @@ fn read_secret(cluster: &Cluster, namespace: &str, name: &str, secret: Secret) -
         namespace: namespace.into(),
         name: name.into(),
     };
-    Ok(Material { origin, secret: Some(place), advice, authorities, certificate, key, reports })
+    Ok(Material { origin, secret: Some(place), advice, authorities, certificate, key, reports, read_at })
 }
 
 /// The same report as for files. The key stays in memory; whether it fits is seen when it is used.
-fn describe(authorities: &[u8], also: &[u8], certificate: &[u8]) -> Result<Vec<CertificateReport>, String> {
+fn describe(
+    authorities: &[u8],
+    also: &[u8],
+    certificate: &[u8],
+    now: Timestamp,
+) -> Result<Vec<CertificateReport>, String> {
     let dir = tempfile::tempdir().map_err(|error| error.to_string())?;
     for (name, content) in [(CA, authorities), (TlsNames::ALSO_TRUSTED, also), (CERTIFICATE, certificate)] {
         std::fs::write(dir.path().join(name), content).map_err(|error| error.to_string())?;
     }
-    show(dir.path(), Timestamp::now()).map_err(|error| error.to_string())
+    show(dir.path(), now).map_err(|error| error.to_string())
 }
 
 /// Everything about all certificates found, and about members without one where one is `expected`.
@@ -325,11 +344,11 @@ fn missing(object: &Located, materials: &[Material], pki: &Path) -> Finding {
 
 fn judge(material: &Material, pki: &Path) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let now = Timestamp::now();
+    let now = material.read_at;
     for report in &material.reports {
-        for warning in &report.warnings {
+        for (index, warning) in report.warnings.iter().enumerate() {
             let message = format!("{}: {warning}", material.origin);
-            let expires_later = warning.contains("expires in");
+            let expires_later = index == 0 && report.is_due_for_renewal(now);
             let hint = match report.is_authority && material.advice.is_none() {
                 true => "the fleet needs a new authority: docs/operations.md#replace-the-authority".into(),
                 false => renewal(material, pki),

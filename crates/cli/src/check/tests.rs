@@ -414,6 +414,18 @@ fn certificates_that_flagship_made_are_fine() {
 }
 
 #[test]
+fn only_an_approaching_expiry_is_no_failure() {
+    let dir = tempfile::tempdir().unwrap();
+    issue(dir.path(), "federation", &["newyork"]);
+    let (mut materials, _) = certificates::from_directory(dir.path());
+    let leaf = materials[0].reports.iter_mut().find(|report| !report.is_authority).unwrap();
+    leaf.not_before = jiff::Timestamp::UNIX_EPOCH;
+    leaf.warnings = vec!["about its expiry".into(), "about its key".into()];
+    let findings = certificates::check(&materials, &[], |_| false, dir.path());
+    assert_eq!(findings.iter().map(|finding| finding.level).collect::<Vec<_>>(), [Level::Warn, Level::Fail]);
+}
+
+#[test]
 fn a_certificate_that_runs_out_is_renewed_as_it_is_kept() {
     let dir = tempfile::tempdir().unwrap();
     issue(dir.path(), "federation", &["newyork"]);

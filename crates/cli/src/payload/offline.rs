@@ -47,8 +47,6 @@ fn sentence(objection: &Objection) -> String {
     match objection {
         // Its own sentence speaks of a cluster that was asked.
         Objection::UnknownKind { place, api_version, kind, hint } => {
-            let hint =
-                hint.strip_prefix("it serves ").map_or(hint.clone(), |served| format!("it has {served}"));
             format!("{place}: Kubernetes has no kind {kind} in {api_version}: {hint}")
         }
         other => other.to_string(),

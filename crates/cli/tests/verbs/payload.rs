@@ -52,11 +52,11 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
         ),
         (
             "{apiVersion: v1, kind: Deployment, metadata: {name: a}}",
-            "Kubernetes has no kind Deployment in v1: it has Deployment in apps/v1",
+            "Kubernetes has no kind Deployment in v1: use apiVersion apps/v1",
         ),
         (
             "{apiVersion: networking.k8s.io/v1beta1, kind: Ingress, metadata: {name: a}}",
-            "FILE, document 1 (line 1): Kubernetes has no kind Ingress in networking.k8s.io/v1beta1: it has Ingress in networking.k8s.io/v1",
+            "FILE, document 1 (line 1): Kubernetes has no kind Ingress in networking.k8s.io/v1beta1: use apiVersion networking.k8s.io/v1",
         ),
         (
             "{apiVersion: apps/v1, kind: Deplyoment, metadata: {name: a}}",

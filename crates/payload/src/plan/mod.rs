@@ -347,7 +347,7 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
 fn unknown(manifest: Manifest, catalog: &Catalog) -> Objection {
     let elsewhere = catalog.api_versions_of(&manifest.kind);
     let hint = match elsewhere.is_empty() {
-        false => format!("it serves {} in {}", manifest.kind, elsewhere.join(", ")),
+        false => format!("use apiVersion {}", elsewhere.join(" or ")),
         true => "correct kind and apiVersion, or install its CRD (which may be part of the payload)".into(),
     };
     Objection::UnknownKind {

@@ -121,7 +121,7 @@ fn unknown_kinds_and_duplicates_are_named() {
 {apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: default}}
 ";
     let text = plan(wrong, false).unwrap_err().to_string();
-    assert!(text.contains("it serves Deployment in apps/v1"), "{text}");
+    assert!(text.contains("no kind Deployment in v1: use apiVersion apps/v1"), "{text}");
     assert!(text.contains("no kind Deplyoment in v1: correct kind and apiVersion"), "{text}");
     assert!(
         text.contains(
