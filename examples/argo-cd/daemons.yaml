@@ -11,7 +11,7 @@ spec:
     - clusters:
         selector:
           matchLabels: {example.com/fleet: federation}
-  # A payload whose daemon is deleted runs on while another cluster starts it, too.
+  # A payload whose daemon is deleted keeps running while another cluster also starts it.
   syncPolicy:
     preserveResourcesOnDeletion: true
   template:

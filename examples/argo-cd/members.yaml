@@ -1,4 +1,4 @@
-# A MultiCluster in every cluster of the fleet. What differs comes from the annotations of the cluster's Secret.
+# A MultiCluster in every cluster of the fleet. Per-cluster values come from the annotations on the cluster's Secret.
 apiVersion: argoproj.io/v1alpha1
 kind: ApplicationSet
 metadata:
@@ -11,7 +11,7 @@ spec:
     - clusters:
         selector:
           matchLabels: {example.com/fleet: federation}
-  # A mistyped label or a deleted ApplicationSet must not take members, and with the last one the payload, away.
+  # A mistyped label or a deleted ApplicationSet must not delete members, and with the last one the payload.
   syncPolicy:
     preserveResourcesOnDeletion: true
   template:
@@ -32,5 +32,5 @@ spec:
       syncPolicy:
         automated: {prune: true, selfHeal: true}
         syncOptions: [ServerSideApply=true]
-        # In a new cluster the CRD may come later than this.
+        # In a new cluster the CRD may not be installed yet.
         retry: {limit: 20, refresh: true}

@@ -1,4 +1,4 @@
-# The fleet's authority. Apply it in ONE cluster and copy its Secret to the others: two authorities make two fleets.
+# The fleet's CA. Apply it in ONE cluster and copy its Secret to the others: members with different CAs reject each other.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -20,7 +20,7 @@ spec:
   privateKey:
     algorithm: ECDSA
     size: 256
-    # With a new key at its renewal, the other clusters would no longer trust this one.
+    # If renewal changed the key, the other clusters would no longer trust this one.
     rotationPolicy: Never
   issuerRef:
     name: flagship-bootstrap

@@ -1,4 +1,4 @@
-# Source this in bash. MEMBERS lists the fleet's kubectl contexts, each named as its member; the first makes authorities.
+# Source this in bash. MEMBERS lists the fleet's kubectl contexts, each named after its member; the first creates the CAs.
 CERT_MANAGER_FILES=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 in_system() { kubectl --namespace kube-vip-multi-cluster-system --context "$@"; }
@@ -9,7 +9,7 @@ authority_key() { in_system "$1" get "secret/$2" --ignore-not-found -o 'jsonpath
 # make_authority NAME: in the first cluster, with a copy of its Secret in the others.
 make_authority() {
   local member first other
-  # A rebuilt first cluster would make a new key, and its copies would overwrite the one that the fleet trusts.
+  # A rebuilt first cluster would generate a new key, and its copies would overwrite the one that the fleet trusts.
   first=$(authority_key "${MEMBERS[0]}" "$1") || return
   for member in "${MEMBERS[@]:1}"; do
     other=$(authority_key "$member" "$1") || return
@@ -25,7 +25,7 @@ make_authority() {
   done
 }
 
-# issue_from NAME: every member gets its certificate from that authority.
+# issue_from NAME: every member gets its certificate from that CA.
 issue_from() {
   local member
   for member in "${MEMBERS[@]}"; do
@@ -34,7 +34,7 @@ issue_from() {
   done
 }
 
-# trust NAME…: every member trusts these authorities beside the one that issued its certificate.
+# trust NAME…: every member trusts these CAs in addition to the one that issued its certificate.
 trust() {
   local member secrets patch
   secrets=$(in_system "${MEMBERS[0]}" get "${@/#/secret/}" -o json) || return

@@ -1,4 +1,4 @@
-# The certificate of member newyork of fleet federation. In each other cluster, put that member's name in its place.
+# The certificate of member newyork of fleet federation. In each other cluster, use that member's name instead.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -16,10 +16,10 @@ metadata:
 spec:
   secretName: flagship-tls
   duration: 2160h
-  # 30 days before its end: the daemon warns at 30 % of life left, which is 27 days here.
+  # 30 days before expiry: the daemon warns at 30 % of the lifetime left, which is 27 days here.
   renewBefore: 720h
   privateKey:
-    # RSA is refused by the fleet.
+    # Flagship does not accept RSA keys.
     algorithm: ECDSA
     size: 256
     encoding: PKCS8
@@ -28,11 +28,10 @@ spec:
     - digital signature
     - client auth
     - server auth
-  # Who it is for. No DNS names: members are known by this alone. Several members of one daemon (several fleets) are
-  # several lines.
+  # The member's identity; no DNS names are needed. For several fleets in one daemon, list one URI per member.
   uris:
     - spiffe://flagship/fleet/federation/member/newyork
-  # For people only.
+  # Informational only.
   commonName: newyork
   issuerRef:
     name: flagship-ca

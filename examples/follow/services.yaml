@@ -1,6 +1,6 @@
-# The same in every cluster, and outside of the payload: both Services stay when the lead moves.
+# Apply in every cluster, outside the payload: both Services stay when the lead moves.
 #
-# What clients use. It has no selector, as the daemon writes its endpoints.
+# The Service that clients use. It has no selector, because the daemon writes its endpoints.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +11,7 @@ spec:
       port: 80
       targetPort: 8080 # the port of web-local's load balancer in the other clusters
 ---
-# The way to this cluster's pods, from here and from the other clusters. In a cloud, ask for an internal load balancer.
+# Routes to this cluster's pods, for local and remote clients. In a cloud, use an internal load balancer.
 apiVersion: v1
 kind: Service
 metadata:

@@ -10,7 +10,7 @@ spec:
   follow:
     - service: web
       local: web-local
-      addresses: # of web-local's load balancer in each cluster
+      addresses: # web-local's load balancer in each cluster
         newyork: 172.18.100.101
         sheffield: 172.18.100.201
   payload: |

@@ -1,12 +1,12 @@
-# The Prometheus of one cluster. It needs the rights in rbac.yaml, and deploy/observability/rules.yaml beside this file.
+# The Prometheus of one cluster. It needs the permissions in rbac.yaml, and deploy/observability/rules.yaml beside this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
   external_labels:
-    cluster: newyork # another name in each cluster
+    cluster: newyork # unique for each cluster
 rule_files: [rules.yaml]
 scrape_configs:
-  # Every replica by its own address: only the one that acts for a member has that member's series.
+  # Scrape each replica directly: only a member's active replica has that member's series.
   - job_name: flagship
     kubernetes_sd_configs:
       - role: pod

@@ -1,4 +1,4 @@
-# A Prometheus outside of the clusters, which sees them all. It needs deploy/observability/rules.yaml beside this file.
+# A Prometheus outside the clusters, which federates them all. It needs deploy/observability/rules.yaml beside this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -7,7 +7,7 @@ scrape_configs:
   - job_name: flagship-federate
     metrics_path: /federate
     params:
-      # Only what was scraped. The rules are evaluated here again, over all clusters.
+      # Scraped series only. The rules are evaluated here again, over all clusters.
       match[]: ['{job="flagship",__name__=~"flagship_.+|up"}']
     honor_labels: true
     # Otherwise a lost cluster or a replaced pod seems to lead for five more minutes.

@@ -11,11 +11,11 @@
 #   kubectl kustomize examples/several-fleets | sed 's,blue/newyork/,blue/sheffield/,' | kubectl apply -f -
 #
 # Without `--secret-name` the Secret of the new fleet replaces that of the first one. A Secret's keys may not hold a `/`, so
-# each further fleet's Secret is projected into the directory CALLSIGN/MEMBER/ that `flagship run --tls-dir` looks into
-# first. For each fleet more: one more `op: add` with its Secret, callsign and member. `deploy/install.yaml` alone takes
-# them away again: upgrade with this, too.
+# each further fleet's Secret is projected into the directory CALLSIGN/MEMBER/ that `flagship run --tls-dir` searches
+# first. Add one `op: add` per fleet, with its Secret, callsign and member. Applying `deploy/install.yaml` alone removes
+# these mounts, so also use this kustomization to upgrade.
 #
-# Where all fleets share one authority (cert-manager), one certificate with a URI for each member needs none of this.
+# Where all fleets share one CA (cert-manager), one certificate with a URI for each member needs none of this.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 sortOptions:

@@ -1,5 +1,5 @@
-# The way to /leader/CALLSIGN, in every cluster. It asks for no login: in a cloud, use an internal load balancer, or the
-# type ClusterIP if only pods ask.
+# Exposes /leader/CALLSIGN, in every cluster. It has no authentication: in a cloud, use an internal load balancer, or the
+# type ClusterIP if only pods query it.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# A restored founder does not remember its fleet, and would lead alone if it reached nobody.
+# A restored founder does not remember its fleet, and would lead alone if it reached no peer.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,5 +1,5 @@
 # A patch for argocd-cm: actions on a MultiCluster. Each writes the annotation that the flagship command would, and the
-# daemon takes it off again. An order's id may not repeat, hence the resource version.
+# daemon removes it. A command's ID must be unique, hence the resource version.
 apiVersion: v1
 kind: ConfigMap
 metadata:

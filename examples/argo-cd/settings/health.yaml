@@ -17,7 +17,7 @@ data:
 
     local function health(verdict, condition)
       local message = condition.reason .. ": " .. condition.message
-      -- An action cannot wait for its answer.
+      -- An action cannot wait for its result.
       local order = status.lastOrder
       if order ~= nil and not order.accepted then
         message = "(" .. order.verb .. " refused at " .. order.time .. ": " .. order.message .. ") " .. message
@@ -25,7 +25,7 @@ data:
       return {status = verdict, message = message}
     end
 
-    -- Not stalled, as the daemon goes on trying, but past the time in which it should have worked.
+    -- Not stalled, because the daemon keeps retrying, but past its timeout.
     local overdue = {NotReadyInTime = true, FailedAsLeader = true}
 
     if conditions.Ready == nil or status.observedGeneration ~= obj.metadata.generation then

@@ -1,4 +1,4 @@
-# For every management cluster: the gate reads the Cluster. clusterctl move does not take roles along.
+# For every management cluster: the gate reads the Cluster. clusterctl move does not move roles.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,7 +1,7 @@
-# For the management cluster. `flagship install` makes daemon.yaml, and `flagship pki` makes pki/.
+# For the management cluster. `flagship install` generates daemon.yaml, and `flagship pki` creates pki/.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: default # that of the Clusters
+namespace: default # the Clusters' namespace
 resources: [sets.yaml]
 generatorOptions:
   disableNameSuffixHash: true

@@ -1,4 +1,4 @@
-# Its payload runs only where the lead is.
+# Its payload runs only in the leader's cluster.
 apiVersion: kube-vip.io/v1alpha1
 kind: MultiCluster
 metadata:

@@ -4,7 +4,7 @@ metadata:
   name: payload
 data:
   payload.yaml: |
-    # Here it stays when the lead moves. As a part of the Database it would be deleted.
+    # Declared here, it is kept when the lead moves. As part of the Database it would be deleted.
     apiVersion: v1
     kind: PersistentVolumeClaim
     metadata: {name: db}

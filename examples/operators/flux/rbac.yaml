@@ -1,4 +1,4 @@
-# Adds to the role edit, which the daemon has in the payload's namespace. `flux install` brings such a role too.
+# Adds to the role edit, which the daemon has in the payload's namespace. `flux install` also creates such a role.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

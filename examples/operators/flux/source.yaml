@@ -1,4 +1,4 @@
-# Not a part of the payload: a standby that has fetched the repository can take over while git is down.
+# Not part of the payload: a standby that has fetched the repository can take over while git is down.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:

@@ -1,4 +1,4 @@
-# The same in every cluster. Put in your provider's flags; its credentials come from the Secret fleet-dns.
+# Apply in every cluster. Fill in your provider's flags; its credentials come from the Secret fleet-dns.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -20,7 +20,7 @@ data:
               serviceAccountName: fleet-dns
               restartPolicy: Never
               # A cluster that could not remove its payload must not take the record back. The retries are for the
-              # waiting replica of the daemon.
+              # daemon's standby replica.
               initContainers:
               - name: leads
                 image: curlimages/curl:8.11.1
@@ -33,7 +33,7 @@ data:
                 args:
                 - --once
                 - --txt-owner-id=federation # the fleet, so that a new leader may change the old one's record
-                - --policy=upsert-only # a Service without an address must not take the record away
+                - --policy=upsert-only # a Service without an address must not delete the record
                 - --min-ttl=30s
                 - --source=service
                 - --service-type-filter=LoadBalancer

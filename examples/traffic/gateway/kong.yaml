@@ -1,4 +1,4 @@
-# Leave the class out if your installation of Kong has made it.
+# Omit the GatewayClass if your Kong installation already created it.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:

@@ -1,4 +1,4 @@
-# The same in every cluster, and outside of the payload. Both backends follow the lead, so the weights hold everywhere.
+# Apply in every cluster, outside the payload. Both backends follow the lead, so the weights apply everywhere.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

@@ -3,6 +3,6 @@ spec:
   follow:
     - service: web
       local: web-local
-      addresses: # of each cluster's east-west gateway
+      addresses: # each cluster's east-west gateway
         newyork: 172.18.100.104
         sheffield: 172.18.100.204

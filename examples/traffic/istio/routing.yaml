@@ -1,4 +1,4 @@
-# The same in every cluster, and outside of the payload.
+# Apply in every cluster, outside the payload.
 #
 # Sidecars take requests for the public name straight to the leader, wherever DNS points.
 apiVersion: networking.istio.io/v1
@@ -21,7 +21,7 @@ spec:
     - route:
         - destination: {host: web.default.svc.cluster.local, port: {number: 80}}
       timeout: 15s
-      # Only what never reached the application is sent again.
+      # Retry only requests that never reached the application.
       retries: {attempts: 5, retryOn: "connect-failure,refused-stream"}
 ---
 apiVersion: networking.istio.io/v1
@@ -34,9 +34,9 @@ spec:
     connectionPool:
       tcp: {connectTimeout: 1s}
     tls:
-      # A standby's endpoint is no pod, so automatic mTLS would send it plain text.
+      # A standby's endpoint is not a pod, so automatic mTLS would send it plain text.
       mode: ISTIO_MUTUAL
-      # The gateway routes by this name. With that of web, it could send the connection on to another cluster.
+      # The gateway routes by this name. With web's name, it could send the connection on to another cluster.
       sni: outbound_.8080_._.web-local.default.svc.cluster.local
       # The ServiceAccount of the payload's pods, which Istio cannot learn in a standby.
       subjectAltNames: [spiffe://cluster.local/ns/default/sa/default]

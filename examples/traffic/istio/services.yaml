@@ -1,4 +1,4 @@
-# In place of those in examples/follow: other clusters come in through the east-west gateway.
+# Replaces the Services in examples/follow: other clusters come in through the east-west gateway.
 apiVersion: v1
 kind: Service
 metadata:
