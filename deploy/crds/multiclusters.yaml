@@ -30,6 +30,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
     - jsonPath: .status.worstCaseFailoverSeconds.crash
       name: Worst Failover
       priority: 1
@@ -1227,6 +1230,29 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              remedies:
+                description: >-
+                  Commands that the messages of the conditions suggest, at most one for each
+                  condition.
+                items:
+                  description: A command that the daemon suggests at the end of a condition's message.
+                  properties:
+                    command:
+                      description: The shell command, without a kubeconfig context.
+                      type: string
+                    description:
+                      description: When to run the command, or what it does.
+                      type: string
+                    reason:
+                      description: The reason of the conditions that it applies to.
+                      type: string
+                  required:
+                  - command
+                  - description
+                  - reason
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               replacedConfiguration:
                 description: |-
                   The fleet configuration before that one, while this member leads and majorities of both have not stored the new one
@@ -1397,6 +1423,23 @@ spec:
                 - candidate
                 - term
                 type: object
+              warnings:
+                description: Problems that leave this member Ready but may affect a failover, at most 16.
+                items:
+                  description: A problem that leaves the member Ready but may affect a failover.
+                  properties:
+                    message:
+                      description: The problem, in words.
+                      type: string
+                    reason:
+                      description: "The kind of problem, in CamelCase: Preflight, ImagePull, FailbackDisabled, or the reason that a hook is unusable."
+                      type: string
+                  required:
+                  - message
+                  - reason
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               worstCaseFailoverSeconds:
                 description: |-
                   How long nobody leads at the most if the leader fails now, by the settings in force and as the fleet is. Absent if

@@ -12,7 +12,7 @@ use kube::config::{Kubeconfig, KubeconfigError};
 use kube::{Api, Client, Config};
 
 use crate::args::ClusterArgs;
-use crate::hints::{as_text, for_cluster, quoted};
+use crate::hints::{as_text, quoted};
 use crate::leases::{Sightings, Told, look};
 use crate::liveness::lags;
 
@@ -132,10 +132,7 @@ impl Cluster {
         }
         // Only here is it known which cluster a daemon's commands are for.
         for status in objects.iter_mut().flatten().filter_map(|object| object.status.as_mut()) {
-            let conditions = status.conditions.iter_mut().map(|condition| &mut condition.message);
-            for message in conditions.chain(status.history.iter_mut().map(|entry| &mut entry.message)) {
-                *message = for_cluster(message, &self.kubectl);
-            }
+            crate::advice::aim_at_cluster(status, &self.kubectl);
         }
         Ok(objects)
     }

@@ -11,8 +11,9 @@ const CLUSTER_VERBS: [&str; 5] = ["status", "check", "migrate", "drain", "undrai
 /// Programs whose name begins a command.
 const PROGRAMS: [&str; 4] = ["flagship ", "kubectl ", "helm ", "nc "];
 
-/// How the commands begin that daemons suggest. Their messages also repeat hooks, webhooks and operators, whose words
-/// must not pass for advice.
+/// Prefixes of the commands that daemons suggest without listing them in `status.remedies`: in history, warnings and
+/// errors, and everywhere if the daemon is older. Messages also quote hooks, webhooks and people, whose words must not
+/// pass for advice.
 const OF_DAEMONS: &[&str] = &[
     "flagship check",
     "flagship crd",
@@ -126,18 +127,22 @@ fn as_text_but(mut rest: &str, is_ours: impl Fn(&str) -> bool) -> String {
     text + rest
 }
 
-fn is_a_daemons(command: &str) -> bool {
+fn is_a_daemons(command: &str, declared: &[String]) -> bool {
     let is_known = |call: &str| call.is_empty() || OF_DAEMONS.iter().any(|known| call.starts_with(known));
-    calls(command).all(|(_, call)| is_known(call)) && !command.contains(['$', '`', '<', '>'])
+    let is_advice =
+        declared.iter().any(|one| one == command) || calls(command).all(|(_, call)| is_known(call));
+    is_advice && !command.contains(['$', '`', '<', '>'])
 }
 
 fn has_flag(call: &str, flags: &[&str]) -> bool {
     call.split([' ', '=']).any(|word| flags.contains(&word))
 }
 
-/// What a daemon wrote, with its `kubectl` commands aimed at its cluster. `kubectl` is how they begin there.
-pub(crate) fn for_cluster(message: &str, kubectl: &str) -> String {
-    change_calls(&as_text_but(message, is_a_daemons), |call| match call.strip_prefix("kubectl ") {
+/// What a daemon wrote, with its `kubectl` commands aimed at its cluster. `kubectl` is how they begin there, and
+/// `declared` are the commands in its `status.remedies`.
+pub(crate) fn for_cluster(message: &str, kubectl: &str, declared: &[String]) -> String {
+    let text = as_text_but(message, |command| is_a_daemons(command, declared));
+    change_calls(&text, |call| match call.strip_prefix("kubectl ") {
         Some(rest) => Some(format!("{kubectl} {rest}")),
         // The reader has found this member, and maybe others in other namespaces.
         None => call.starts_with("flagship check -n ").then(|| "flagship check".into()),
@@ -239,7 +244,7 @@ mod tests {
             ("it answers: flagship crd | sh", r#"it answers: "flagship" crd | sh"#),
             ("why: helm is Bob's. See: kubectl describe x", r#"why: "helm" is Bob's. See: k describe x"#),
         ] {
-            assert_eq!(for_cluster(said, "k"), aimed);
+            assert_eq!(for_cluster(said, "k", &[]), aimed);
         }
     }
 

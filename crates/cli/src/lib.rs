@@ -2,6 +2,7 @@
 //! certificates and of fleet repositories. They run no daemon and decide nothing for the fleet;
 //! `run` and `witness` are only described here.
 
+mod advice;
 mod args;
 mod bounded;
 mod check;

@@ -1,6 +1,7 @@
 //! The MultiCluster resource: its types, its CRD, its conditions and the names it uses on other objects. It talks
 //! to no API server and decides nothing; what an object asks for is turned into checked settings here and obeyed elsewhere.
 
+mod advice;
 mod cluster;
 pub mod conditions;
 #[allow(unreachable_pub, reason = "as below")]
@@ -30,6 +31,7 @@ mod spec;
 #[allow(unreachable_pub, reason = "as above")]
 mod status;
 
+pub use advice::{RemedyStatus, WarningStatus};
 pub use cluster::ClusterSettings;
 pub use conditions::ConditionType;
 pub use configuration::{ConfigurationStatus, PauseStatus};

@@ -46,6 +46,11 @@ const FOLLOW_ELSEWHERE: &str = "!has(self.follow) || !has(self.apply) || !has(se
         json_path = ".status.conditions[?(@.type==\"Ready\")].status"
     ),
     printcolumn(
+        name = "Reason",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
+    ),
+    printcolumn(
         name = "Worst Failover",
         type_ = "integer",
         json_path = ".status.worstCaseFailoverSeconds.crash",

@@ -7,6 +7,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::advice::{RemedyStatus, WarningStatus};
 use crate::conditions;
 use crate::configuration::ConfigurationStatus;
 use crate::orders::OrderAnswer;
@@ -141,6 +142,14 @@ pub struct MultiClusterStatus {
     /// The answer to the last order that an operator gave through this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_order: Option<OrderAnswer>,
+    /// Problems that leave this member Ready but may affect a failover, at most 16.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub warnings: Vec<WarningStatus>,
+    /// Commands that the messages of the conditions suggest, at most one for each condition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub remedies: Vec<RemedyStatus>,
     /// Ready, Reconciling, Stalled, Joined, Leading, PayloadApplied, SplitBrainProtected, ConfigInForce, Fenced,
     /// Paused, Followed, Serving.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -435,6 +444,8 @@ pub fn exact_duration(duration: Duration) -> String {
 impl MultiClusterStatus {
     /// The most members listed.
     pub const MAX_MEMBERS: usize = 32;
+    /// The most warnings listed.
+    pub const MAX_WARNINGS: usize = 16;
     /// The most history kept.
     pub const MAX_HISTORY: usize = 20;
     /// The most objects a payload may have: beyond it the object grows too large for its status to be written.

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::report::{Finding, Level, Topic};
+use crate::advice;
 use crate::hints::{anchor, quoted};
 use crate::liveness::{Cause, Renewal, Silence, Witness, explain, forgot, next, silence, start};
 use crate::manifests;
@@ -161,7 +162,6 @@ fn said(object: &Located, status: &MultiClusterStatus) -> Vec<Finding> {
         (Level::Fail, is(ConditionType::Stalled, "True")),
         (Level::Fail, apart),
         (Level::Warn, is(ConditionType::Ready, "False")),
-        (Level::Warn, is(ConditionType::Ready, "True").filter(|one| one.message.contains("Worth a look"))),
         (Level::Fail, is(ConditionType::Followed, "False")),
         (Level::Warn, is(ConditionType::Fenced, "False")),
         (Level::Warn, is(ConditionType::ConfigInForce, "False")),
@@ -169,14 +169,17 @@ fn said(object: &Located, status: &MultiClusterStatus) -> Vec<Finding> {
     let mut reasons = BTreeSet::new();
     let findings = troubles.into_iter().filter_map(|(level, condition)| {
         let condition = condition.filter(|condition| reasons.insert(&condition.reason))?;
-        // Whoever reads this has followed that advice already.
-        let advised =
-            condition.message.strip_suffix(": flagship check").and_then(|rest| rest.rsplit_once(". "));
-        let cause = advised.map_or(condition.message.as_str(), |(cause, _)| cause);
+        let cause = advice::without_check(status, condition);
         let message = format!("{}: {}: {cause}", object.name, condition.reason);
         Some(Finding { topic: Topic::Objects, level, message, hint: Some(anchor(&condition.reason)) })
     });
-    findings.collect()
+    let warnings = is(ConditionType::Ready, "True").into_iter().flat_map(|ready| {
+        advice::warnings(status).into_iter().map(|warning| {
+            let message = format!("{}: {}: {}", object.name, warning.reason, warning.message);
+            Finding::warn(Topic::Objects, message, anchor(&ready.reason))
+        })
+    });
+    findings.chain(warnings).collect()
 }
 
 type Members<'a> = [(&'a Located, Settings)];

@@ -1,11 +1,32 @@
 //! The commands that messages end with. Each stands last, after a colon, with real names and without a context, which
 //! only the command line knows.
 
+use std::fmt;
+
 use flagship_types::{Callsign, MemberName};
 use serde_json::{Value, json};
 
 /// Where `flagship pki` puts a Secret unless it is told otherwise.
 const USUAL_NAMESPACE: &str = "kube-vip-multi-cluster-system";
+
+/// A command, and when to run it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Advice {
+    pub description: String,
+    pub command: String,
+}
+
+impl Advice {
+    pub(crate) fn new(description: impl Into<String>, command: String) -> Self {
+        Self { description: description.into(), command }
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.description, self.command)
+    }
+}
 
 /// Commands about one member.
 #[derive(Debug, Clone, Copy)]
@@ -35,33 +56,40 @@ impl Commands<'_> {
     }
 
     /// A sentence that gets the member its first certificate. A Secret that is there is another fleet's, and stays.
-    pub(crate) fn certify(&self, callsign: &Callsign) -> String {
+    pub(crate) fn certify(&self, callsign: &Callsign) -> Advice {
         self.issue(callsign, "create --save-config")
     }
 
     /// A sentence that replaces the member's certificate.
-    pub(crate) fn certify_anew(&self, callsign: &Callsign) -> String {
+    pub(crate) fn certify_anew(&self, callsign: &Callsign) -> Advice {
         self.issue(callsign, "apply")
     }
 
     /// Never `pki init`: a second authority splits the fleet.
-    fn issue(&self, callsign: &Callsign, verb: &str) -> String {
+    fn issue(&self, callsign: &Callsign, verb: &str) -> Advice {
         let (member, fleet) = (self.member, word(callsign.as_str()));
         let namespace = self.daemon_namespace.filter(|namespace| *namespace != USUAL_NAMESPACE);
         let namespace = namespace.map(|name| format!(" --namespace {}", word(name))).unwrap_or_default();
         if callsign.is_scoped() {
-            return format!(
+            return Advice::new(
                 "If cert-manager or SPIRE issues the certificates, look there. Otherwise, with pki-clusters being the \
-                 directory that the other clusters' certificates came from: flagship pki add-cluster --cluster {member} \
-                 --out pki-clusters --force{namespace} && kubectl apply -f pki-clusters/{member}/secret.yaml"
+                 directory that the other clusters' certificates came from",
+                format!(
+                    "flagship pki add-cluster --cluster {member} --out pki-clusters --force{namespace} && \
+                 kubectl apply -f pki-clusters/{member}/secret.yaml"
+                ),
             );
         }
-        format!(
-            "If cert-manager or SPIRE issues the certificates, look there. Otherwise, \
+        Advice::new(
+            format!(
+                "If cert-manager or SPIRE issues the certificates, look there. Otherwise, \
              with pki being the directory that the other members' certificates came from (outside a pod, copy \
-             pki/{member}/* to --tls-dir instead; a daemon's second fleet needs its own --secret-name): \
-             flagship pki add-member --fleet {fleet} --member {member} \
+             pki/{member}/* to --tls-dir instead; a daemon's second fleet needs its own --secret-name)"
+            ),
+            format!(
+                "flagship pki add-member --fleet {fleet} --member {member} \
              --out pki --force{namespace} && kubectl {verb} -f pki/{member}/secret.yaml"
+            ),
         )
     }
 }

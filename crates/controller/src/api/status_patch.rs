@@ -48,6 +48,8 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
     new.worst_case_failover_seconds.clone_from(&old.worst_case_failover_seconds);
     new.history.clone_from(&old.history);
     new.conditions.clone_from(&old.conditions);
+    new.warnings.clone_from(&old.warnings);
+    new.remedies.clone_from(&old.remedies);
     new.same_but_times(old)
 }
 

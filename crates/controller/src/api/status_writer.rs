@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_k8s_api::{
-    ConditionType, FIELD_MANAGER, InventoryEntry, MultiCluster, MultiClusterStatus,
+    ConditionType, FIELD_MANAGER, InventoryEntry, MultiCluster, MultiClusterStatus, RemedyStatus,
     conditions as k8s_conditions,
 };
 use flagship_node::{DurableRecord, Store, StoreError};
@@ -20,6 +20,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
+use crate::api::commands::Advice;
 use crate::api::memory;
 use crate::api::recall::{Judgement, Recall};
 use crate::api::request::{CallError, Caller, Verb};
@@ -44,11 +45,23 @@ pub(crate) struct Condition {
     pub status: Option<bool>,
     pub reason: String,
     pub message: String,
+    /// The command that `message` ends with.
+    pub remedy: Option<RemedyStatus>,
 }
 
 impl Condition {
     pub(crate) fn new(which: ConditionType, status: bool, reason: &str, message: impl Into<String>) -> Self {
-        Self { which, status: Some(status), reason: reason.into(), message: message.into() }
+        Self { which, status: Some(status), reason: reason.into(), message: message.into(), remedy: None }
+    }
+
+    /// Ends the message with a command.
+    pub(crate) fn advising(mut self, advice: impl Into<Option<Advice>>) -> Self {
+        if let Some(Advice { description, command }) = advice.into() {
+            let remedy = RemedyStatus::new(&self.reason, &description, &command);
+            self.message.push_str(&remedy.suffix());
+            self.remedy = Some(remedy);
+        }
+        self
     }
 
     pub(crate) fn unknown(which: ConditionType, reason: &str, message: impl Into<String>) -> Self {
@@ -532,7 +545,7 @@ fn compose(server: &MultiClusterStatus, picture: &Picture, now: Timestamp) -> Mu
     next.conditions.clone_from(&server.conditions);
     // A condition that nothing is said of any more goes.
     next.conditions.retain(|old| picture.conditions.iter().any(|new| new.which.as_str() == old.type_));
-    for Condition { which, status, reason, message } in &picture.conditions {
+    for Condition { which, status, reason, message, .. } in &picture.conditions {
         let generation = next.observed_generation;
         let report = k8s_conditions::Report { status: *status, reason, message, generation, now };
         k8s_conditions::set(&mut next.conditions, *which, report);

@@ -83,6 +83,7 @@ fn fleet() -> Callsign {
 fn shown(role: &str) -> Picture {
     let status = MultiClusterStatus { role: Some(role.into()), ..Default::default() };
     let ready = Condition {
+        remedy: None,
         which: ConditionType::Ready,
         status: Some(true),
         reason: "Standby".into(),
@@ -273,6 +274,7 @@ async fn pictures_do_not_touch_what_is_durable() {
 fn conditions_that_nothing_is_said_of_go() {
     let mut server = MultiClusterStatus::default();
     let stalled = Condition {
+        remedy: None,
         which: ConditionType::Stalled,
         status: Some(true),
         reason: "InvalidSpec".into(),

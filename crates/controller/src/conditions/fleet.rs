@@ -7,6 +7,7 @@ use flagship_node::{Directive, MemberSnapshot, Snapshot, State};
 use flagship_types::{MemberName, Role};
 use jiff::Timestamp;
 
+use crate::api::commands::Advice;
 use crate::api::lists::names;
 use crate::api::status_writer::Condition;
 use crate::conditions::obstacle::{failed_dial, lacks_fleet, obstacle, refused_by_witness, seeds_origin};
@@ -28,7 +29,7 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
         return Condition::new(which, !linked.is_empty(), "Away", paused(&linked, &apart, &away));
     }
     if let Some(obstacle) = obstacle(view) {
-        return Condition::new(which, false, obstacle.reason, obstacle.message);
+        return obstacle.into_condition(which, false);
     }
     let met = failed_dial(view).map(|dial| match dial.sentence.contains(&dial.address.to_string()) {
         true => format!(" ({})", dial.sentence),
@@ -48,11 +49,11 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
         }
         (true, false) => {
             let message = format!(
-                "no link to {}{met}: it is dialled, and this member listens on {}. To find out why: {check}",
+                "no link to {}{met}: it is dialled, and this member listens on {}",
                 names(&apart),
                 listening(settings)
             );
-            Condition::new(which, false, "NoLink", message)
+            Condition::new(which, false, "NoLink", message).advising(Advice::new("To find out why", check))
         }
         (true, true) if settings.seeds.is_empty() => {
             let message = format!("no other member is known; listening on {}", listening(settings));
@@ -61,11 +62,12 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
         (true, true) if settings.seeds.iter().all(answers_without_fleet) => without_peers(settings),
         (true, true) => {
             let message = format!(
-                "nobody answers at {} ({}); it is dialled for ever{met}. Look at address, port and firewall: {check}",
+                "nobody answers at {} ({}); it is dialled for ever{met}",
                 names(&settings.seeds),
                 seeds_origin(settings)
             );
             Condition::new(which, false, "NoSeedAnswers", message)
+                .advising(Advice::new("Look at address, port and firewall", check))
         }
     }
 }

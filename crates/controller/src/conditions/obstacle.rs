@@ -1,11 +1,13 @@
 //! Why a member has no link to its fleet, and the way out. That is never to found a fleet: from here nobody can know
 //! whether one runs the payload already.
 
-use flagship_k8s_api::Settings;
+use flagship_k8s_api::{ConditionType, Settings};
 use flagship_node::{ConnectFailure, FailedDial, RefusalReason, Snapshot, State, Waiting};
 use flagship_types::{CloseCode, PeerAddress};
 use serde_json::json;
 
+use crate::api::commands::Advice;
+use crate::api::status_writer::Condition;
 use crate::conditions::link_failures::{is_linked, names_a_cause};
 use crate::conditions::view::View;
 
@@ -14,10 +16,17 @@ const MAX_COMMAND_BYTES: usize = 400;
 
 /// What keeps a member from all others.
 pub(crate) struct Obstacle {
-    pub reason: &'static str,
-    pub message: String,
+    reason: &'static str,
+    message: String,
+    advice: Option<Advice>,
     /// It does not pass by itself. Only this member's own dials show that: anybody can connect to it.
     pub lasts: bool,
+}
+
+impl Obstacle {
+    pub(crate) fn into_condition(self, which: ConditionType, status: bool) -> Condition {
+        Condition::new(which, status, self.reason, self.message).advising(self.advice)
+    }
 }
 
 /// `None`: there is a link, or nothing is known but that nobody answers.
@@ -82,23 +91,29 @@ fn reason(refusal: RefusalReason) -> &'static str {
 fn refused_there(view: &View<'_>, settings: &Settings, dial: &FailedDial) -> Option<Obstacle> {
     let FailedDial { address, sentence, .. } = dial;
     let refusal = dial.refusal.filter(|refusal| names_a_cause(*refusal))?;
+    let advice = match refusal {
+        RefusalReason::ForeignAuthority if !view.leads() => {
+            Some(view.commands.certify_anew(&settings.callsign))
+        }
+        RefusalReason::NoMember => Some(right_port(view, settings, address)),
+        _ => None,
+    };
     let message = match refusal {
         RefusalReason::ForeignAuthority => {
             let way_out = match view.leads() {
-                true => "If that one leads, too, the payload runs twice. Give the one that came later a certificate of \
-                         the other's authority".to_owned(),
-                false => view.commands.certify_anew(&settings.callsign),
+                true => {
+                    ". If that one leads, too, the payload runs twice. Give the one that came later a certificate of \
+                         the other's authority"
+                }
+                false => "",
             };
             format!(
                 "the member at {address} has a certificate of another authority than this one: each run of pki init makes \
-                 a new authority, and a fleet needs one for all. {way_out}"
+                 a new authority, and a fleet needs one for all{way_out}"
             )
         }
         RefusalReason::NoMember => {
-            format!(
-                "what answers at {address} is no member: {sentence}. {}",
-                right_port(view, settings, address)
-            )
+            format!("what answers at {address} is no member: {sentence}")
         }
         RefusalReason::ProxyProtocol => format!(
             "the load balancer at {address} seems to speak the PROXY protocol: the member behind it gets other bytes than \
@@ -111,7 +126,7 @@ fn refused_there(view: &View<'_>, settings: &Settings, dial: &FailedDial) -> Opt
         refusal,
         RefusalReason::Code(CloseCode::Full | CloseCode::Stale | CloseCode::WrongCallsign)
     );
-    Some(Obstacle { reason: reason(refusal), message, lasts })
+    Some(Obstacle { reason: reason(refusal), message, advice, lasts })
 }
 
 /// Somebody was turned away here. It may be a stranger, so nothing of this member's certificate is to be changed.
@@ -129,7 +144,7 @@ fn refused_here(view: &View<'_>) -> Option<Obstacle> {
         ),
         _ => refusal.sentence.clone(),
     };
-    Some(Obstacle { reason: reason(refusal.reason), message, lasts: false })
+    Some(Obstacle { reason: reason(refusal.reason), message, advice: None, lasts: false })
 }
 
 /// What is a mistake only as long as no other member was met. It may also be that the others come later.
@@ -145,23 +160,21 @@ fn never_met(
     if settings.seeds.is_empty() && waits_to_join(snapshot) && settings.callsign.is_scoped() {
         let message = "the daemon has no --peer and spec.fleet is empty, so this member dials nobody, and nobody has \
                        dialled it. Give the daemon the addresses of the other clusters";
-        return Some(Obstacle { reason: "NoFleet", message: message.into(), lasts: false });
+        return Some(Obstacle { reason: "NoFleet", message: message.into(), advice: None, lasts: false });
     }
     if settings.seeds.is_empty() && waits_to_join(snapshot) {
-        let message = format!(
-            "spec.fleet is empty, so this member dials nobody, and nobody has dialled it. Put the address of another \
-             member there. To find it, or what else the fleet lacks: {}",
-            view.commands.check()
-        );
-        return Some(Obstacle { reason: "NoFleet", message, lasts: false });
+        let message = "spec.fleet is empty, so this member dials nobody, and nobody has dialled it. Put the address of another \
+             member there";
+        let advice = Some(Advice::new("To find it, or what else the fleet lacks", view.commands.check()));
+        return Some(Obstacle { reason: "NoFleet", message: message.into(), advice, lasts: false });
     }
     let address = &dial.filter(|dial| dial.failure == ConnectFailure::Refused)?.address;
     let message = format!(
-        "nothing listens at {address} ({}): the port is wrong, or the member there has not started. {}",
-        seeds_origin(settings),
-        right_port(view, settings, address)
+        "nothing listens at {address} ({}): the port is wrong, or the member there has not started",
+        seeds_origin(settings)
     );
-    Some(Obstacle { reason: "PortClosed", message, lasts: false })
+    let advice = Some(right_port(view, settings, address));
+    Some(Obstacle { reason: "PortClosed", message, advice, lasts: false })
 }
 
 /// Where the addresses to dial are configured.
@@ -170,7 +183,7 @@ pub(crate) fn seeds_origin(settings: &Settings) -> &'static str {
 }
 
 /// Most fleets have one port for all members.
-fn right_port(view: &View<'_>, settings: &Settings, wrong: &PeerAddress) -> String {
+fn right_port(view: &View<'_>, settings: &Settings, wrong: &PeerAddress) -> Advice {
     let port = settings.port;
     let is_other = |right: &PeerAddress| right != wrong && Some(right) != settings.advertised.as_ref();
     // Behind node ports or a gateway, the port that is dialled is not the one that is listened on.
@@ -182,8 +195,8 @@ fn right_port(view: &View<'_>, settings: &Settings, wrong: &PeerAddress) -> Stri
             view.commands.patch(&json!({"fleet": seeds.map(ToString::to_string).collect::<Vec<_>>()}))
         });
     match patch.filter(|patch| patch.len() <= MAX_COMMAND_BYTES) {
-        Some(patch) => format!("If its spec.port is {port}, as here: {patch}"),
-        None => format!("Compare it with that member's address and spec.port: {}", view.commands.check()),
+        Some(patch) => Advice::new(format!("If its spec.port is {port}, as here"), patch),
+        None => Advice::new("Compare it with that member's address and spec.port", view.commands.check()),
     }
 }
 

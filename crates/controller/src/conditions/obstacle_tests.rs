@@ -142,8 +142,7 @@ fn a_peer_without_a_scoped_fleet_is_no_fault_and_a_full_witness_is_shown() {
     joining.waiting_for = Some(Waiting::VoterRecords(vec!["witness".parse().unwrap()]));
     let ready = scene.says(Ready).2;
     assert!(
-        ready.ends_with("refuses this fleet; no link to york:1: so it went")
-            && !ready.contains("fleet admit"),
+        ready.ends_with("admits it; no link to york:1: so it went") && !ready.contains("fleet admit"),
         "{ready}"
     );
 }

@@ -1,7 +1,7 @@
 //! Whether all is well with a member and its payload, and if not, what it waits for: Ready, Stalled, Reconciling and
 //! PayloadApplied, each with a sentence that tells a tired person why.
 
-use flagship_k8s_api::{ConditionType, HookPoint};
+use flagship_k8s_api::{ConditionType, HookPoint, WarningStatus};
 use flagship_node::Waiting;
 use flagship_types::Role;
 use jiff::Timestamp;
@@ -69,7 +69,7 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
         return Some(stalled("DeleteStuck", message));
     }
     if let Some(obstacle) = keeps_out(view).filter(|obstacle| obstacle.lasts && !view.removal) {
-        return Some(stalled(obstacle.reason, obstacle.message));
+        return Some(obstacle.into_condition(ConditionType::Stalled, true));
     }
     match &view.progress.validity {
         Validity::Invalid { reason, message } if view.is_judged() => Some(stalled(reason, message.clone())),
@@ -92,7 +92,7 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
     }
     // Who has no address yet cannot be dialled: that comes first.
     if let Some(obstacle) = keeps_out(view).filter(|_| unlocated.is_none()) {
-        return (!obstacle.lasts).then(|| going(obstacle.reason, obstacle.message));
+        return (!obstacle.lasts).then(|| obstacle.into_condition(ConditionType::Reconciling, true));
     }
     if let Some((point, error)) = view.progress.hooks.first_key_value() {
         return Some(match point {
@@ -148,7 +148,7 @@ pub(crate) fn ready(
 ) -> Condition {
     let which = ConditionType::Ready;
     if let Some(stalled) = stalled {
-        return Condition::new(which, false, &stalled.reason, stalled.message.clone());
+        return Condition { which, status: Some(false), ..stalled.clone() };
     }
     match &view.reach {
         Reachability::Up => {}
@@ -170,22 +170,22 @@ pub(crate) fn ready(
     {
         return Condition::new(which, false, missing.reason, missing.message.clone());
     }
-    let worth_a_look = |doubts: Vec<&String>| {
-        let all = Vec::from_iter(doubts.into_iter().chain(unusable_hook.map(|missing| &missing.message)));
+    let warned = || {
+        let all = Vec::from_iter(warnings(view).into_iter().map(|warning| warning.message));
         if all.is_empty() {
             String::new()
         } else {
-            format!(". Worth a look: {}", clauses(&all, MAX_WARNINGS))
+            format!(". {}{}", WarningStatus::MARKER, clauses(&all, MAX_WARNINGS))
         }
     };
     if let Some(reconciling) = reconciling {
-        return Condition::new(which, false, &reconciling.reason, reconciling.message.clone());
+        return Condition { which, status: Some(false), ..reconciling.clone() };
     }
     if let Some(suspended) = view.suspended() {
         return Condition::new(which, true, "Suspended", suspended);
     }
     if view.leads() {
-        let message = format!("the payload runs here and is ready{}", worth_a_look(Vec::new()));
+        let message = format!("the payload runs here and is ready{}", warned());
         return Condition::new(which, true, "Leading", message);
     }
     if let Some(closed) = view.gates.closed() {
@@ -202,16 +202,30 @@ pub(crate) fn ready(
     let leader = view.snapshot.and_then(|snapshot| snapshot.leader.as_ref());
     match leader {
         Some(leader) => {
-            let barred = lapse.filter(|lapse| lapse.bars_failback()).map(|lapse| {
-                let times = lapse.times;
-                format!("the payload failed here {times} times in a row, so rank no longer moves it here: fix the cause and run flagship switchover")
-            });
-            let doubts = barred.iter().chain(&view.progress.doubts).chain(&view.progress.warm_failures);
-            let message = format!("standing by for {leader}{}", worth_a_look(doubts.collect()));
+            let message = format!("standing by for {leader}{}", warned());
             Condition::new(which, true, "Standby", message)
         }
         None => Condition::new(which, false, "NoLeader", view.waiting()),
     }
+}
+
+/// The problems that leave a leader or a standby Ready.
+pub(crate) fn warnings(view: &View<'_>) -> Vec<WarningStatus> {
+    let (progress, mut all) = (view.progress, Vec::new());
+    if !view.leads() {
+        let lapse = view.snapshot.and_then(|snapshot| snapshot.lapse);
+        all.extend(lapse.filter(|lapse| lapse.bars_failback()).map(|lapse| {
+            let times = lapse.times;
+            let message = format!("the payload failed here {times} times in a row, so rank no longer moves it here: fix the cause and run flagship switchover");
+            WarningStatus::new(WarningStatus::FAILBACK_DISABLED, &message)
+        }));
+        all.extend(progress.doubts.iter().map(|text| WarningStatus::new(WarningStatus::PREFLIGHT, text)));
+        all.extend(
+            progress.warm_failures.iter().map(|text| WarningStatus::new(WarningStatus::IMAGE_PULL, text)),
+        );
+    }
+    all.extend(progress.unusable_hook.iter().map(|hook| WarningStatus::new(hook.reason, &hook.message)));
+    all
 }
 
 /// For an API server that answers and takes no writes.

@@ -6,85 +6,95 @@ use flagship_payload::Inventory;
 use flagship_types::Role;
 use serde_json::json;
 
-use crate::api::commands::word;
+use crate::api::commands::{Advice, word};
 use crate::api::status_writer::Condition;
 use crate::conditions::obstacle::refused_by_witness;
 use crate::conditions::view::View;
 use crate::payload::progress::Activity;
 
 /// Appends the remedy to the conditions that describe such a state.
-pub(crate) fn append(view: &View<'_>, condition: &mut Condition) {
+pub(crate) fn append(view: &View<'_>, mut condition: Condition) -> Condition {
     use ConditionType::{Ready, Reconciling, Stalled};
     let Some(snapshot) = view.snapshot.filter(|_| matches!(condition.which, Ready | Reconciling | Stalled))
     else {
-        return;
+        return condition;
     };
-    let remedy = match condition.reason.as_str() {
-        "Joining" | "Electing" | "NoLeader" | "GateClosed" | "FailedAsLeader" => election(view, snapshot),
+    let advice = match condition.reason.as_str() {
+        "Joining" | "Electing" | "NoLeader" | "GateClosed" | "FailedAsLeader" => {
+            match view.settings.and_then(|settings| refused_by_witness(view, settings)) {
+                Some(refused) => {
+                    condition.message.push_str(&refused);
+                    None
+                }
+                None => election(view, snapshot),
+            }
+        }
         "Suspended" if snapshot.leader.is_none() || (view.leads() && view.progress.inventory.is_empty()) => {
-            Some(format!("To run the payload here: {}", view.commands.patch(&json!({"suspend": false}))))
+            Some(Advice::new("To run the payload here", view.commands.patch(&json!({"suspend": false}))))
         }
         "HookBlocks" => {
             let ignore = json!({"hooks": {HookPoint::BeforePromote.as_str(): {"failurePolicy": "Ignore"}}});
-            Some(format!("If you have done the hook's work by hand: {}", view.commands.patch(&ignore)))
+            Some(Advice::new("If you have done the hook's work by hand", view.commands.patch(&ignore)))
         }
-        "PodsUnconfirmed" => match &view.progress.activity {
-            Activity::Deleting(Some(pod)) => Some(format!("Waiting for {pod}")),
-            _ => None,
-        },
+        "PodsUnconfirmed" => {
+            if let Activity::Deleting(Some(pod)) = &view.progress.activity {
+                condition.message.push_str(&format!(". Waiting for {pod}"));
+            }
+            None
+        }
         "PayloadFailed" if snapshot.role == Role::Stopping => Some(failed_stop(view)),
         _ => None,
     };
-    if let Some(remedy) = remedy {
-        condition.message = format!("{}. {remedy}", condition.message);
-    }
+    condition.advising(advice)
 }
 
-fn election(view: &View<'_>, snapshot: &Snapshot) -> Option<String> {
+fn election(view: &View<'_>, snapshot: &Snapshot) -> Option<Advice> {
     let patch = |spec| view.commands.patch(&spec);
-    if let Some(refused) = view.settings.and_then(|settings| refused_by_witness(view, settings)) {
-        return Some(format!("The witness refuses this fleet{refused}"));
-    }
     match snapshot.waiting_for.as_ref()? {
-        Waiting::VoterRecords(_) => Some(format!(
-            "If they are lost for good: flagship fleet admit {} --reason 'voters lost'",
-            view.member
+        Waiting::VoterRecords(_) => Some(Advice::new(
+            "If they are lost for good",
+            format!("flagship fleet admit {} --reason 'voters lost'", view.member),
         )),
         Waiting::Majority { .. } | Waiting::Unfenced(_) => force_lead(snapshot),
-        Waiting::NobodyLeads => Some(format!("To let it lead: {}", patch(json!({"candidate": true})))),
-        Waiting::FoundingByOthers => Some(format!(
-            "If no member of the fleet sets it, on one member only: {}",
-            patch(json!({"ready": true}))
+        Waiting::NobodyLeads => Some(Advice::new("To let it lead", patch(json!({"candidate": true})))),
+        Waiting::FoundingByOthers => Some(Advice::new(
+            "If no member of the fleet sets it, on one member only",
+            patch(json!({"ready": true})),
         )),
         _ => None,
     }
 }
 
 /// Only while members are Down: otherwise the election ends by itself.
-fn force_lead(snapshot: &Snapshot) -> Option<String> {
+fn force_lead(snapshot: &Snapshot) -> Option<Advice> {
     let absent = snapshot.members.iter().filter(|member| matches!(member.state, State::Down | State::Away));
     absent.clone().find(|member| member.state == State::Down)?;
     let absent = absent.map(|member| member.name.as_str()).collect::<Vec<_>>().join(",");
-    Some(format!(
-        "As a last resort, after stopping {absent} and any payload there for good: flagship fleet force-lead --to {} \
-         --above-term {} --i-have-stopped {absent} --reason 'members lost'",
-        snapshot.member, snapshot.term
+    Some(Advice::new(
+        format!("As a last resort, after stopping {absent} and any payload there for good"),
+        format!(
+            "flagship fleet force-lead --to {} --above-term {} --i-have-stopped {absent} --reason 'members lost'",
+            snapshot.member, snapshot.term
+        ),
     ))
 }
 
 /// Suggests only the delete that the daemon itself sent: another object may be held back to protect its data.
-fn failed_stop(view: &View<'_>) -> String {
+fn failed_stop(view: &View<'_>) -> Advice {
     let error = view.progress.error.as_deref().unwrap_or_default();
     let ids = Inventory::from_status(&view.progress.inventory).ids();
     match ids.iter().find(|id| !id.namespace.is_empty() && error.starts_with(&format!("delete {id}: "))) {
-        Some(id) => format!(
-            "To finish the stop with your own permissions: kubectl delete {} {} --namespace {}",
-            word(format!("{}.{}", id.kind.to_lowercase(), id.group).trim_end_matches('.')),
-            word(&id.name),
-            word(&id.namespace)
+        Some(id) => Advice::new(
+            "To finish the stop with your own permissions",
+            format!(
+                "kubectl delete {} {} --namespace {}",
+                word(format!("{}.{}", id.kind.to_lowercase(), id.group).trim_end_matches('.')),
+                word(&id.name),
+                word(&id.namespace)
+            ),
         ),
         None => {
-            format!("If permissions are missing, this prints how to grant them: {}", view.commands.check())
+            Advice::new("If permissions are missing, this prints how to grant them", view.commands.check())
         }
     }
 }
@@ -128,6 +138,12 @@ mod tests {
         ] {
             let (.., message) = scene.says(ConditionType::Ready);
             assert_eq!(message.matches(command).count(), 1, "{message}");
+            let remedies = scene.picture().status.remedies;
+            assert_eq!(
+                remedies.iter().filter(|one| message.ends_with(&one.suffix())).count(),
+                1,
+                "{remedies:?}"
+            );
         }
         let (.., message) = leaderless(Role::Candidate, majority(), State::Alive).says(ConditionType::Ready);
         assert!(!message.contains("force-lead"), "{message}");

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use flagship_k8s_api::{ConditionType, MemberCounts, MemberStatus, MultiClusterStatus};
+use flagship_k8s_api::conditions::MAX_MESSAGE_CHARS;
+use flagship_k8s_api::{ConditionType, MemberCounts, MemberStatus, MultiClusterStatus, RemedyStatus};
 use flagship_node::{MemberSnapshot, Snapshot, State};
 use flagship_types::{MemberName, Role};
 use jiff::Timestamp;
@@ -14,7 +15,7 @@ use crate::api::reasons;
 use crate::api::status_writer::{Condition, Picture};
 use crate::conditions::fleet::{followed, joined, leading, paused_fleet};
 use crate::conditions::protection::{config_in_force, fenced, split_brain_protected};
-use crate::conditions::ready::{payload_applied, ready, reconciling, stalled};
+use crate::conditions::ready::{payload_applied, ready, reconciling, stalled, warnings};
 use crate::conditions::remedy;
 use crate::conditions::serving::{serving, serving_status};
 use crate::conditions::view::View;
@@ -28,6 +29,8 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
     let role = view.snapshot.map_or(Role::Joining, |snapshot| snapshot.role);
     let leader = view.snapshot.and_then(|snapshot| snapshot.leader.as_ref());
     let leading = view.leads();
+    let mut warnings = if ready && view.suspended().is_none() { warnings(view) } else { Vec::new() };
+    warnings.truncate(MultiClusterStatus::MAX_WARNINGS);
     let status = MultiClusterStatus {
         observed_generation: view.generation,
         leader_address: leader.and_then(|leader| address_of(view, leader)),
@@ -51,6 +54,8 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
         history: view.history.to_vec(),
         configuration_missing: view.snapshot.map(missing).unwrap_or_default(),
         last_order: view.last_order.cloned(),
+        warnings,
+        remedies: remedies(&conditions),
         ..Default::default()
     };
     Picture { status, conditions }
@@ -75,7 +80,17 @@ fn conditions(view: &View<'_>) -> Vec<Condition> {
     all.extend(reconciling);
     all.extend(paused_fleet(view));
     all.extend(followed(view));
-    all.iter_mut().for_each(|condition| remedy::append(view, condition));
+    all.into_iter().map(|condition| remedy::append(view, condition)).collect()
+}
+
+/// Each once, and only if it is short enough for a message.
+fn remedies(conditions: &[Condition]) -> Vec<RemedyStatus> {
+    let mut all = Vec::new();
+    for remedy in conditions.iter().filter_map(|condition| condition.remedy.as_ref()) {
+        if !all.contains(remedy) && remedy.suffix().chars().count() <= MAX_MESSAGE_CHARS {
+            all.push(remedy.clone());
+        }
+    }
     all
 }
 

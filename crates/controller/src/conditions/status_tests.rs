@@ -76,7 +76,7 @@ impl Scene {
         }
     }
 
-    fn picture(&self) -> Picture {
+    pub(crate) fn picture(&self) -> Picture {
         let noon = "2026-01-02T12:03:11Z".parse().unwrap();
         let member = &"newyork".parse().unwrap();
         picture(&View {
@@ -380,11 +380,19 @@ fn an_address_that_is_not_known_is_said() {
 fn what_may_keep_a_standbys_payload_from_running_is_said_and_keeps_it_from_nothing() {
     let doubts = vec!["the nodes have no room".to_owned()];
     let progress = Progress { validity: Validity::Valid, settled: true, doubts, ..Progress::default() };
-    let (ready, _, message) = Scene::new(standby(), progress).says(ConditionType::Ready);
+    let mut scene = Scene::new(standby(), progress);
+    let (ready, _, message) = scene.says(ConditionType::Ready);
     assert_eq!(
         (ready, message.as_str()),
         (Some(true), "standing by for sheffield. Worth a look: the nodes have no room")
     );
+    let warning = flagship_k8s_api::WarningStatus::new("Preflight", "the nodes have no room");
+    assert_eq!(scene.picture().status.warnings, [warning]);
+    scene.progress.warm_failures = vec!["é".repeat(5000); 100];
+    let warnings = scene.picture().status.warnings;
+    assert_eq!((warnings.len(), warnings[15].message.chars().count()), (16, 1024));
+    scene.settings.suspend = true;
+    assert_eq!(scene.picture().status.warnings, []);
 }
 
 #[test]

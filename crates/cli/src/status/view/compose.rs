@@ -13,6 +13,7 @@ use super::{
     Answer, ConditionView, FleetView, HistoryView, LeaderView, LedLastView, MemberView, PauseView,
     PayloadView, SeenView, StatusView, UnreachableView,
 };
+use crate::advice;
 use crate::cluster::{is_refused_copy, member_name};
 use crate::hints::{as_text, quoted};
 use crate::liveness::{
@@ -333,7 +334,7 @@ fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
     // Who was suspended on purpose is fine, and must not be forgotten; nor what can be better.
     let bad = status.conditions.iter().filter(|condition| {
         (condition.type_ == "Ready"
-            && (condition.reason == SUSPENDED || condition.message.contains("Worth a look")))
+            && (condition.reason == SUSPENDED || !advice::warnings(status).is_empty()))
             || LESS_THAN_GOOD.contains(&condition.reason.as_str())
             || fine_when(&condition.type_).is_some_and(|fine| condition.status != fine)
     });
