@@ -5,8 +5,13 @@ LOCAL := flagship:0.1.0
 IMG ?= $(LOCAL)
 KUBECTL ?= kubectl
 DOCKER ?= docker
-# Static: nothing but the binary goes into the image. Built for this machine's own processor.
+# The platform of the nodes, linux/amd64 or linux/arm64. By default, this machine's processor.
+PLATFORM :=
+platform = $(if $(PLATFORM),--platform $(PLATFORM))
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
+rust_target_linux/amd64 := x86_64-unknown-linux-gnu
+rust_target_linux/arm64 := aarch64-unknown-linux-gnu
+image_target = $(if $(PLATFORM),$(or $(rust_target_$(PLATFORM)),$(error PLATFORM must be linux/amd64 or linux/arm64)),$(HOST))
 PROFILE ?= release
 CARGO_TARGET_DIR ?= target
 static = $(abspath $(CARGO_TARGET_DIR))/$(1)/$(PROFILE:dev=debug)
@@ -18,19 +23,20 @@ DIST ?= dist/release
 .PHONY: help docker-build docker-build-scratch docker-build-quick docker-push install deploy undeploy uninstall build-installer release
 
 help: ## Show this
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 22
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-22s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-docker-build: ## Build the image IMG inside of containers (pulls rust from a registry)
-	$(DOCKER) build -t $(IMG) .
+docker-build: ## Build the image IMG for PLATFORM in a container (pulls the rust image); also on macOS
+	$(DOCKER) build $(platform) -t $(IMG) .
 
 # The static binary for a target. That of another processor is linked by its gcc, under the name that Debian gives it.
 static-%:
+	$(if $(findstring linux,$(HOST)),,$(error this builds a Linux binary and needs Linux; use: make docker-build PLATFORM=linux/amd64 or linux/arm64))
 	RUSTFLAGS="-C target-feature=+crt-static" cargo build --profile $(PROFILE) --locked --target $* -p flagship \
 	  $(if $(filter $(HOST),$*),,--config 'target.$*.linker="$(subst -unknown,,$*)-gcc"')
 
-docker-build-scratch: ## Build the image IMG with this machine's Rust, without any registry
-	$(MAKE) --no-print-directory static-$(HOST)
-	tar -c -C deploy Dockerfile.scratch -C "$(call static,$(HOST))" flagship | $(DOCKER) build -f Dockerfile.scratch -t $(IMG) -
+docker-build-scratch: ## Build the image IMG for PLATFORM with this machine's Rust, without a registry; Linux only
+	$(MAKE) --no-print-directory static-$(image_target)
+	tar -c -C deploy Dockerfile.scratch -C "$(call static,$(image_target))" flagship | $(DOCKER) build $(platform) -f Dockerfile.scratch -t $(IMG) -
 
 docker-build-quick: ## Build, load into the harness's kind clusters, roll the daemons; objects stay as they are
 	cargo run --bin clusters -- --provider kind --reload
@@ -38,20 +44,20 @@ docker-build-quick: ## Build, load into the harness's kind clusters, roll the da
 docker-push: ## Push the image IMG
 	$(DOCKER) push $(IMG)
 
-install: ## Put the CRD into the cluster of the current context
+install: ## Install the CRD in the current context
 	$(KUBECTL) apply -f deploy/crds
 
-deploy: ## Put everything into the cluster of the current context, with the image IMG
+deploy: ## Install everything in the current context, with the image IMG
 	sed 's|image: $(LOCAL)|image: $(IMG)|' deploy/install.yaml | $(KUBECTL) apply -f -
 
-undeploy: ## Remove the daemon; MultiClusters, payload, certificates stay (docs/install.md)
+undeploy: ## Remove the daemon, but keep MultiClusters, payloads and certificates (docs/install.md)
 	$(KUBECTL) delete --ignore-not-found -f deploy/manager.yaml
-	@echo 'The payload runs on, and nobody looks after it. If members of the fleet run elsewhere, one of them starts it a second time after 30 s: docs/install.md.'
+	@echo 'The payload keeps running unmanaged. If the fleet has other members, one of them starts a second copy after 30 s: see docs/install.md.'
 
-uninstall: ## Remove everything; refuses while there are MultiClusters
+uninstall: ## Remove everything; fails while MultiClusters exist
 	KUBECTL="$(KUBECTL)" sh deploy/uninstall.sh
 
-build-installer: ## Write dist/install.yaml with the image IMG; deploy/install.yaml is made anew from its sources
+build-installer: ## Write dist/install.yaml with the image IMG; also regenerates deploy/install.yaml
 	UPDATE=1 cargo test --quiet -p flagship-k8s-api
 	mkdir -p dist && sed 's|image: $(LOCAL)|image: $(IMG)|' deploy/install.yaml > dist/install.yaml
 
