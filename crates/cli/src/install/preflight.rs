@@ -1,5 +1,7 @@
 //! `flagship install --check`: what a cluster lacks for an installation. Changes nothing.
 
+mod pod;
+
 use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
@@ -19,7 +21,7 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::style::counted;
 
 pub(super) const VERDICTS: [&str; 3] =
-    ["ready to install", "ready to install; read the warnings", "not ready to install"];
+    ["ready to install", "ready to install, with warnings", "not ready to install"];
 
 /// The first Kubernetes that serves aggregated discovery, by which the daemon learns a cluster's kinds.
 const OLDEST: (u32, u32) = (1, 27);
@@ -40,25 +42,26 @@ pub(super) async fn findings(
     let mut add = |topic, what: &str, found: Result<Finding, ClusterError>| {
         findings.push(found.unwrap_or_else(|error| {
             let message = format!("{what} could not be checked: {}", error.what);
-            Finding::warn(topic, message, "run this again as an administrator of the cluster")
+            Finding::warn(topic, message, "run this again as a cluster administrator")
         }));
     };
     add(Topic::Clusters, "the nodes", nodes(cluster, chosen.replicas).await);
-    add(Topic::Objects, "what the proof of concept left", predecessor(cluster).await);
+    add(Topic::Objects, "leftovers of the proof of concept", predecessor(cluster).await);
     for name in chosen.namespaces.iter().filter(|name| *name != SYSTEM) {
-        add(Topic::Objects, "a namespace of payloads", namespace(cluster, name).await);
+        add(Topic::Objects, "a payload namespace", namespace(cluster, name).await);
     }
+    add(Topic::Objects, "admission of the daemon's pod", pod::admission(cluster, manifests).await);
     if chosen.service_type == ServiceType::LoadBalancer {
         add(Topic::Links, "the load balancer", load_balancer(cluster).await);
         if let Ok(Some(now)) = service_type(cluster).await
             && now != "LoadBalancer"
         {
             let message =
-                format!("{} is a {now}, and would get a load balancer, which may be public", service());
+                format!("{} has type {now} and would become a LoadBalancer, which may be public", service());
             findings.push(Finding::warn(
                 Topic::Links,
                 message,
-                format!("to keep it, give --service-type {now}"),
+                format!("to keep the type, pass --service-type {now}"),
             ));
         }
     }
@@ -69,7 +72,7 @@ pub(super) async fn findings(
 fn version(told: &str, fencing: bool) -> Finding {
     let mut numbers = told.trim_start_matches('v').split('.').map(|number| number.parse::<u32>().ok());
     let supported = format!("{}.{} to {}.{}", OLDEST.0, OLDEST.1, NEWEST.0, NEWEST.1);
-    // One that was built without its version calls itself 0.0.
+    // A build without version information reports 0.0.
     match numbers.next().flatten().zip(numbers.next().flatten()).filter(|version| *version != (0, 0)) {
         Some(version) if version < OLDEST => Finding::fail(
             Topic::Clusters,
@@ -78,7 +81,7 @@ fn version(told: &str, fencing: bool) -> Finding {
         ),
         Some(version) if fencing && version < FENCING_SINCE => Finding::fail(
             Topic::Clusters,
-            format!("Kubernetes {told} has no admission policies to fence with"),
+            format!("Kubernetes {told} has no ValidatingAdmissionPolicy, which --fencing needs"),
             format!("upgrade to {}.{}, or install without --fencing", FENCING_SINCE.0, FENCING_SINCE.1),
         ),
         Some(version) if version <= NEWEST => {
@@ -86,8 +89,8 @@ fn version(told: &str, fencing: bool) -> Finding {
         }
         _ => Finding::warn(
             Topic::Clusters,
-            format!("Kubernetes {told} is untried: Flagship supports {supported}"),
-            "try a failover before you rely on it",
+            format!("Kubernetes {told} is untested: Flagship supports {supported}"),
+            "test a failover before you rely on it",
         ),
     }
 }
@@ -97,21 +100,21 @@ async fn nodes(cluster: &Cluster, replicas: u16) -> Result<Finding, ClusterError
     Ok(match (nodes.iter().filter(|(_, node)| takes_pods(node)).count(), replicas) {
         (0, _) => Finding::fail(
             Topic::Clusters,
-            "no Linux node is ready, schedulable and without taints",
-            format!("see: {} describe nodes", cluster.kubectl),
+            "no Linux node is ready, schedulable and untainted",
+            format!("inspect the nodes: {} describe nodes", cluster.kubectl),
         ),
         (_, 1) => Finding::warn(
             Topic::Clusters,
-            "with one replica, nobody stops the payload here if the daemon dies",
-            "leave out --replicas for a payload that must never run twice",
+            "with one replica, nothing stops the payload in this cluster if the daemon fails",
+            "omit --replicas if the payload must never run in two clusters",
         ),
         (1, _) => Finding::warn(
             Topic::Clusters,
-            "only one node takes pods: the replicas will share it, and are lost together",
-            "fine for a trial; add a node for a payload that must never run twice",
+            "only one node is schedulable, so all replicas fail if that node fails",
+            "add a node if the payload must never run in two clusters",
         ),
         (usable, _) => {
-            Finding::ok(Topic::Clusters, format!("{usable} nodes take pods, for {replicas} replicas"))
+            Finding::ok(Topic::Clusters, format!("{usable} nodes are schedulable for {replicas} replicas"))
         }
     })
 }
@@ -127,28 +130,33 @@ fn takes_pods(node: &DynamicObject) -> bool {
 async fn predecessor(cluster: &Cluster) -> Result<Finding, ClusterError> {
     let left = Predecessor::find(cluster).await?;
     let Some(first) = left.all().next() else {
-        return Ok(Finding::ok(Topic::Objects, "nothing is left of the proof of concept"));
+        return Ok(Finding::ok(
+            Topic::Objects,
+            "the earlier proof of concept (kube-vip-multi-cluster) is not installed",
+        ));
     };
     let message = match left.wildcard.is_empty() {
-        true => format!("the proof of concept is still here, as in {first}"),
-        false => format!("the proof of concept is still here, and its {first} lets the daemon do anything"),
+        true => format!("the earlier proof of concept is still installed: found {first}"),
+        false => format!(
+            "the earlier proof of concept is still installed, and its {first} grants the daemon all permissions"
+        ),
     };
-    Ok(Finding::fail(Topic::Objects, message, "see what removes it: flagship migrate --dry-run"))
+    Ok(Finding::fail(Topic::Objects, message, "preview its removal: flagship migrate --dry-run"))
 }
 
 async fn namespace(cluster: &Cluster, name: &str) -> Result<Finding, ClusterError> {
     let namespace = Named::new(kind("v1", "Namespace"), "", name);
     Ok(match namespace.get(cluster).await? {
-        Some(_) => Finding::ok(Topic::Objects, format!("namespace {name} is there for payloads")),
+        Some(_) => Finding::ok(Topic::Objects, format!("payload namespace {name} exists")),
         None => Finding::fail(
             Topic::Objects,
-            format!("namespace {name} for payloads is missing"),
+            format!("payload namespace {name} does not exist"),
             format!("create it: {}", namespace.kubectl(cluster, "create")),
         ),
     })
 }
 
-/// Goes by the Services that are there: to make one for a trial would cost money in a cloud.
+/// Looks at existing Services: creating one as a test would cost money in a cloud.
 async fn load_balancer(cluster: &Cluster) -> Result<Finding, ClusterError> {
     let ours = service();
     let mut services = list(cluster, &ours.kind, "", "").await?;
@@ -157,10 +165,13 @@ async fn load_balancer(cluster: &Cluster) -> Result<Finding, ClusterError> {
         services.retain(|(name, _)| *name == ours);
     }
     if let Some((name, address)) = services.iter().find_map(|(name, it)| Some((name, address(it)?))) {
-        return Ok(Finding::ok(Topic::Links, format!("a load balancer gave {name} the address {address}")));
+        return Ok(Finding::ok(
+            Topic::Links,
+            format!("a load balancer assigned the address {address} to {name}"),
+        ));
     }
     let message = match services.first() {
-        Some((name, _)) => format!("no load balancer has given {name} an address"),
+        Some((name, _)) => format!("no load balancer has given {name} an external address"),
         None => "cannot tell whether there is a load balancer: no Service uses one yet".into(),
     };
     Ok(Finding::warn(Topic::Links, message, "if the cluster has none, install with --service-type NodePort"))
@@ -173,13 +184,13 @@ async fn rights(cluster: &Cluster, manifests: &[Value]) -> Result<Finding, Clust
             denied.insert(object.kind.plural);
         }
     }
-    let ask = "have an administrator of the cluster install it";
+    let ask = "ask a cluster administrator to install Flagship";
     if !denied.is_empty() {
-        let message = format!("you may not apply {}", Vec::from_iter(denied).join(", "));
+        let message = format!("you lack the RBAC permissions to apply {}", Vec::from_iter(denied).join(", "));
         return Ok(Finding::fail(Topic::Rights, message, ask));
     }
-    // Only a dry run shows what admission refuses, and that nobody gives away rights that they lack. What goes into a
-    // namespace that is not there yet cannot be tried.
+    // Only a dry run reveals admission rejections and RBAC escalation. It cannot test objects whose namespace does not
+    // exist yet.
     let params = PatchParams::apply("kubectl").force().dry_run();
     let mut tried = 0;
     for manifest in manifests {
@@ -191,14 +202,14 @@ async fn rights(cluster: &Cluster, manifests: &[Value]) -> Result<Finding, Clust
             Ok(answer) => tried += usize::from(answer.is_some()),
             Err(error) => {
                 let message = format!("a dry run of {object} failed: {}", error.what);
-                return Ok(Finding::fail(Topic::Rights, message, format!("mend that, or {ask}")));
+                return Ok(Finding::fail(Topic::Rights, message, format!("fix that, or {ask}")));
             }
         }
     }
     let all = counted(manifests.len(), "object");
     Ok(Finding::ok(
         Topic::Rights,
-        format!("you may apply all {all}; {tried} could be tried in a dry run, and passed"),
+        format!("you have permission to apply all {all}; {tried} could be tested in a dry run, and passed"),
     ))
 }
 

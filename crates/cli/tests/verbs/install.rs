@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
+use axum::http::{StatusCode, Uri};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use clap::Parser as _;
@@ -120,5 +121,55 @@ async fn versions_are_read_as_providers_write_them() {
             finding["level"] == level && finding["message"].as_str().unwrap().contains(version),
             "{report:#}"
         );
+    }
+}
+
+#[tokio::test]
+async fn the_check_dry_runs_the_daemons_pod() {
+    let denied = "pods is forbidden: unable to validate against any security context constraint";
+    let no_permission = "pods is forbidden: User \"me\" cannot create resource \"pods\"";
+    for (has_namespace, refusal, level, expected) in [
+        (true, None, "ok", "passed a dry run without its ServiceAccount and PriorityClass"),
+        (true, Some(denied), "fail", denied),
+        (true, Some(no_permission), "warn", "could not be checked"),
+        (false, None, "ok", "was not tested in namespace kube-vip-multi-cluster-system"),
+        (false, Some(denied), "warn", "rejects it in default: pods is forbidden"),
+    ] {
+        let create = async move |uri: Uri, Json(pod): Json<Value>| {
+            assert!(uri.query().unwrap().contains("dryRun=All"), "{uri}");
+            assert_eq!(pod["spec"]["containers"][0]["image"], "example.com/f:1");
+            assert!(
+                pod["spec"]["serviceAccountName"].is_null() && pod["spec"]["priorityClassName"].is_null()
+            );
+            match refusal {
+                Some(message) => (StatusCode::FORBIDDEN, Json(json!({"code": 403, "message": message}))),
+                None => (StatusCode::CREATED, Json(pod)),
+            }
+        };
+        let namespace = if has_namespace { "kube-vip-multi-cluster-system" } else { "default" };
+        let api = Router::new()
+            .route("/version", get(Json(json!({"gitVersion": "v1.36.0"}))))
+            .route("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", post(Json(json!({}))))
+            .route(&format!("/api/v1/namespaces/{namespace}"), get(Json(json!({"metadata": {}}))))
+            .route(&format!("/api/v1/namespaces/{namespace}/pods"), post(create));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, api).into_future());
+        let dir = tempfile::tempdir().unwrap();
+        let file = kubeconfig(dir.path(), &[("east", &server)]);
+        let args = [
+            "install",
+            "--check",
+            "--image=example.com/f:1",
+            "--kubeconfig",
+            &file,
+            "--context=east",
+            "-ojson",
+        ];
+        let report: Value = serde_json::from_str(&said(&args).await.1).unwrap();
+        let message = |finding: &Value| finding["message"].as_str().unwrap().to_owned();
+        let mut findings = report["findings"].as_array().unwrap().iter();
+        let finding = findings.find(|finding| message(finding).contains("daemon's pod")).unwrap();
+        assert!(finding["level"] == level && message(finding).contains(expected), "{finding:#}");
     }
 }

@@ -90,7 +90,10 @@ fn the_check_says_what_is_missing_and_changes_nothing() {
         shell.log_in(&shell.clusters[0], "default default", &shell.dir.join("guest")).await?;
         let as_guest = format!("{check} --kubeconfig guest");
         shell
-            .fails(&as_guest, &["you may not apply clusterrolebindings", "nodes could not be checked"])
+            .fails(
+                &as_guest,
+                &["RBAC permissions to apply clusterrolebindings", "nodes could not be checked"],
+            )
             .await?;
         // Enough for every request, but not to give the daemon its rights.
         let grant = "kubectl create clusterrole writer --verb get,create,patch --resource '*.*'
