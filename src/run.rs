@@ -6,7 +6,6 @@ use anyhow::{Context, Result, anyhow};
 use flagship_cli::{ProcessFlags, RunArgs};
 use flagship_controller::{Controller, Options, connect};
 use flagship_telemetry::Telemetry;
-use kube::config::Kubeconfig;
 use kube::{Client, Config};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -47,12 +46,13 @@ pub(crate) async fn run(args: RunArgs, flags: ProcessFlags) -> Result<()> {
 fn client(args: &RunArgs) -> Result<Client> {
     let config = match &args.kubeconfig {
         Some(path) => {
-            // The library's errors repeat their sources.
             let unusable = |error: &dyn std::fmt::Display| {
-                anyhow!("--kubeconfig {}: {error}; give the file of the cluster to serve", path.display())
+                anyhow!(
+                    "--kubeconfig {}: {error}; give the file of the cluster to serve",
+                    flagship_k8s_client::shown_path(path)
+                )
             };
-            let kubeconfig = Kubeconfig::read_from(path)
-                .map_err(|error| unusable(&flagship_k8s_client::describe(&error)))?;
+            let kubeconfig = flagship_k8s_client::load(Some(path)).map_err(|error| unusable(&error))?;
             flagship_k8s_client::config(&kubeconfig, None).map_err(|error| unusable(&error))?
         }
         None => Config::incluster().map_err(|error| anyhow!("{}", no_cluster(&error)))?,

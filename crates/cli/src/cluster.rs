@@ -4,11 +4,11 @@ use std::future::Future;
 use std::time::Duration;
 
 use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
-use flagship_k8s_client::{LOGIN_TIMEOUT, log_in};
+use flagship_k8s_client::{LOGIN_TIMEOUT, LoadError, log_in, retrying_when_throttled, shown_path};
 use flagship_types::with_causes;
 use futures::StreamExt as _;
 use kube::api::ListParams;
-use kube::config::{Kubeconfig, KubeconfigError};
+use kube::config::Kubeconfig;
 use kube::{Api, Client, Config};
 
 use crate::args::ClusterArgs;
@@ -18,6 +18,8 @@ use crate::liveness::lags;
 
 /// No single call takes longer: at 3 a.m. an answer about the other clusters matters more.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a call waits for a server that throttles it. Less than [`CALL_TIMEOUT`], so the server's reason is reported.
+const THROTTLED_FOR: Duration = Duration::from_secs(3);
 /// Pauses in which a daemon may process a fresh edit before its status counts as stale.
 const CATCH_UP: [Duration; 2] = [Duration::from_millis(300), Duration::from_millis(900)];
 /// MultiClusters per request. Each may hold a payload, and the request has to finish within [`CALL_TIMEOUT`].
@@ -177,11 +179,7 @@ pub(crate) async fn connect_all(args: &ClusterArgs) -> Vec<Connection> {
 }
 
 async fn connect_to(args: &ClusterArgs, choose: impl FnOnce(&Kubeconfig) -> Vec<String>) -> Vec<Connection> {
-    let kubeconfig = match &args.kubeconfig {
-        Some(path) => Kubeconfig::read_from(path),
-        None => Kubeconfig::read(),
-    };
-    let kubeconfig = match kubeconfig {
+    let kubeconfig = match flagship_k8s_client::load(args.kubeconfig.as_deref()) {
         Ok(kubeconfig) => kubeconfig,
         Err(error) => return without_kubeconfig(args, &error).await,
     };
@@ -217,8 +215,8 @@ fn named(args: &ClusterArgs, known: &[&str]) -> Vec<String> {
 /// Where the kubeconfig comes from, for people.
 fn origin(args: &ClusterArgs) -> String {
     match (&args.kubeconfig, std::env::var_os("KUBECONFIG").filter(|value| !value.is_empty())) {
-        (Some(path), _) => format!("{} (--kubeconfig)", path.display()),
-        (None, Some(value)) => format!("{} ($KUBECONFIG)", value.display()),
+        (Some(path), _) => format!("{} (--kubeconfig)", shown_path(path)),
+        (None, Some(value)) => format!("{} ($KUBECONFIG)", shown_path(value.as_ref())),
         (None, None) => "~/.kube/config ($KUBECONFIG is not set)".into(),
     }
 }
@@ -257,17 +255,16 @@ fn choose_context(known: &[&str]) -> String {
 }
 
 /// In a pod there is no kubeconfig, and the service account is what is meant.
-async fn without_kubeconfig(args: &ClusterArgs, error: &KubeconfigError) -> Vec<Connection> {
+async fn without_kubeconfig(args: &ClusterArgs, error: &LoadError) -> Vec<Connection> {
     let named = named(args, &[]);
-    let wanted = !named.is_empty() || args.kubeconfig.is_some();
+    let wanted = !named.is_empty() || args.kubeconfig.is_some() || !matches!(error, LoadError::Missing);
     if let Some(config) = Config::incluster().ok().filter(|_| !wanted) {
         let context = String::from(IN_CLUSTER);
         return vec![(context.clone(), cluster(args, &context, kubectl(args, None), config).await)];
     }
-    let why = flagship_k8s_client::describe(error);
     let pod = if wanted { "" } else { ", and this is no pod with a service account" };
     let error = ClusterError::new(
-        format!("no kubeconfig: tried {}: {why}{pod}", origin(args)),
+        format!("no kubeconfig: tried {}: {error}{pod}", origin(args)),
         "name the file with --kubeconfig FILE or in $KUBECONFIG",
     );
     let contexts = if named.is_empty() { vec!["?".into()] } else { named };
@@ -277,7 +274,7 @@ async fn without_kubeconfig(args: &ClusterArgs, error: &KubeconfigError) -> Vec<
 /// How a command for a cluster begins; in a pod there are no contexts.
 fn kubectl(args: &ClusterArgs, context: Option<&str>) -> String {
     let mut command = String::from("kubectl");
-    let file = args.kubeconfig.as_ref().map(|file| file.display().to_string());
+    let file = args.kubeconfig.as_deref().map(shown_path);
     for (flag, value) in [("--kubeconfig", file.as_deref()), ("--context", context)] {
         if let Some(value) = value {
             command = format!("{command} {flag} {}", quoted(value));
@@ -304,7 +301,7 @@ async fn cluster(
     let namespace = (!args.all_namespaces).then_some(namespace);
     Ok(Cluster {
         context: context.into(),
-        client,
+        client: retrying_when_throttled(client, THROTTLED_FOR),
         namespace,
         server,
         kubectl,
@@ -406,7 +403,7 @@ mod tests {
         let cases = [
             (
                 refused("", &["a", "b"]).await,
-                "a: no kubeconfig: tried FILE (--kubeconfig): FILE: No such file or directory (os error 2); name \
+                "a: no kubeconfig: tried FILE (--kubeconfig): the file does not exist; name \
                  the file with --kubeconfig FILE or in $KUBECONFIG\nb: no kubeconfig: ",
             ),
             (
@@ -423,13 +420,10 @@ mod tests {
             ),
             (
                 refused(two, &["newyork"]).await,
-                "newyork: context newyork of FILE (--kubeconfig) cannot be used: failed to load the cluster of context: gone; \
+                "newyork: context newyork of FILE (--kubeconfig) cannot be used: the context's cluster \"gone\" is not defined; \
                  see: kubectl --kubeconfig FILE --context newyork version",
             ),
-            (
-                refused("contexts: 3", &[]).await,
-                "tried FILE (--kubeconfig): failed to parse kubeconfig YAML: ",
-            ),
+            (refused("contexts: 3", &[]).await, "tried FILE (--kubeconfig): invalid YAML at line 1"),
         ];
         for (said, expected) in cases {
             assert!(said.contains(expected), "{expected}\n{said}");

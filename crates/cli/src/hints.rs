@@ -185,7 +185,9 @@ impl Hints {
         let flag = |name: &str, value: &str| format!("{name} {}", quoted(value));
         let mut flags = Vec::new();
         if !has_flag(call, &["--kubeconfig"]) {
-            flags.extend(kubeconfig.iter().map(|file| flag("--kubeconfig", &file.to_string_lossy())));
+            flags.extend(
+                kubeconfig.iter().map(|file| flag("--kubeconfig", &flagship_k8s_client::shown_path(file))),
+            );
         }
         if !has_flag(call, &["--context", "--discover"]) {
             let named = contexts.iter().filter(|context| !context.is_empty());

@@ -9,7 +9,6 @@ use flagship_pki::{
 };
 use flagship_types::Callsign;
 use jiff::Timestamp;
-use kube::config::Kubeconfig;
 
 use crate::args::{
     IssueArgs, PkiAddArgs, PkiClusterArgs, PkiCommand, PkiInitArgs, PkiInitClustersArgs, PkiShowArgs,
@@ -135,8 +134,11 @@ fn apply_secrets(written: &Written, dir: &Path, place: &str) -> String {
     }
     let dir = dir.display();
     let _ = writeln!(out, "\nNext, in {place}:");
-    let contexts: Vec<String> =
-        Kubeconfig::read().into_iter().flat_map(|file| file.contexts).map(|one| one.name).collect();
+    let contexts: Vec<String> = flagship_k8s_client::load(None)
+        .into_iter()
+        .flat_map(|file| file.contexts)
+        .map(|one| one.name)
+        .collect();
     for member in &written.members {
         let (context, file) = (context_of(member.as_str(), &contexts), format!("{dir}/{member}/secret.yaml"));
         let _ = writeln!(out, "  kubectl --context {} apply -f {}", quoted(context), quoted(&file));

@@ -2,6 +2,7 @@
 //! client, on the caller's thread, and wait for ever.
 
 use std::io::{ErrorKind, IsTerminal as _};
+use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// One program at a time has the keyboard: a password must not go to another cluster's.
 static KEYBOARD: Mutex<()> = Mutex::const_new(());
 
-/// What one is let in with: the status of an ExecCredential.
+/// The status of an ExecCredential.
 #[derive(Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Credential {
@@ -31,8 +32,11 @@ pub(crate) struct Credential {
 
 /// The error is a sentence that names the program. Neither its arguments nor its output are in it: they may be secret.
 pub(crate) async fn run(exec: &ExecConfig, timeout: Duration) -> Result<Credential, String> {
-    let program = exec.command.as_deref().ok_or("the kubeconfig has an exec without a command")?;
-    ask(program, exec, timeout).await.map_err(|what| format!("the login program {program} {what}"))
+    let program = exec.command.as_deref().ok_or("the user's exec section has no command")?;
+    // Arguments that were put into `command` by mistake may be secret too.
+    let name =
+        if Path::new(program).exists() { program } else { program.split(' ').next().unwrap_or_default() };
+    ask(program, exec, timeout).await.map_err(|what| format!("the login program {name} {what}"))
 }
 
 async fn ask(program: &str, exec: &ExecConfig, timeout: Duration) -> Result<Credential, String> {
@@ -43,7 +47,9 @@ async fn ask(program: &str, exec: &ExecConfig, timeout: Duration) -> Result<Cred
     };
     let output = match exec.interactive_mode {
         Some(ExecInteractiveMode::Always) if terminal => alone().await?,
-        Some(ExecInteractiveMode::Always) => return Err("needs a terminal, and there is none".into()),
+        Some(ExecInteractiveMode::Always) => {
+            return Err("needs a terminal, but standard input is not one".into());
+        }
         Some(ExecInteractiveMode::IfAvailable) | None if terminal => match KEYBOARD.try_lock() {
             Ok(_turn) => attempt(program, exec, true, timeout).await?,
             // Most ask nothing, and need not wait for their turn.
@@ -57,7 +63,8 @@ async fn ask(program: &str, exec: &ExecConfig, timeout: Duration) -> Result<Cred
     if !output.status.success() {
         return Err(format!("failed ({})", output.status));
     }
-    credential(&output.stdout).ok_or_else(|| "printed no ExecCredential with a token or a certificate".into())
+    credential(&output.stdout)
+        .ok_or_else(|| "did not print an ExecCredential with a token or a certificate".into())
 }
 
 async fn attempt(
@@ -68,6 +75,9 @@ async fn attempt(
 ) -> Result<Output, String> {
     let child = command(program, exec, interactive).spawn().map_err(|error| {
         match (error.kind(), &exec.install_hint) {
+            (ErrorKind::NotFound, _) if program.contains(' ') => {
+                "was not found: if its command includes arguments, move them to args".into()
+            }
             (ErrorKind::NotFound, Some(hint)) => format!("is not installed: {}", hint.trim()),
             (ErrorKind::NotFound, None) => "is not installed".into(),
             _ => format!("cannot be started: {error}"),
@@ -75,7 +85,7 @@ async fn attempt(
     })?;
     (tokio::time::timeout(timeout, child.wait_with_output()).await)
         .map_err(|_| format!("did not finish within {}", format_duration(timeout)))?
-        .map_err(|error| format!("cannot be waited for: {error}"))
+        .map_err(|error| format!("failed: {error}"))
 }
 
 fn command(program: &str, exec: &ExecConfig, interactive: bool) -> Command {

@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use flagship_types::with_causes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use http::{Request, Response, StatusCode};
@@ -16,6 +15,7 @@ use tokio::time::Instant;
 use tower::{BoxError, service_fn};
 use tracing::warn;
 
+use crate::connection::connect;
 use crate::login::{self, Credential, LOGIN_TIMEOUT};
 
 /// The least time between two fetches: a server that refuses everything must not start a program for each request.
@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// So long before its end a credential is replaced while it still serves: a daemon's requests cannot wait for a login.
 const AHEAD: SignedDuration = SignedDuration::from_secs(60);
 
-/// Why there is nothing to be let in with.
+/// Why a client has no usable credential.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 pub struct CredentialError(String);
@@ -32,7 +32,7 @@ pub struct CredentialError(String);
 pub fn client(config: Config) -> kube::Result<Client> {
     match Source::of(&config.auth_info) {
         Some(source) => Ok(Renewal::new(config, source, LOGIN_TIMEOUT).into_client()),
-        None => Client::try_from(config),
+        None => plain(config).map_err(|error| kube::Error::Service(error.into())),
     }
 }
 
@@ -45,13 +45,17 @@ pub async fn log_in(config: Config, timeout: Duration) -> Result<Client, Credent
 }
 
 fn plain(config: Config) -> Result<Client, CredentialError> {
-    Client::try_from(config).map_err(|error| CredentialError(with_causes(&error)))
+    connect(config).map_err(CredentialError)
 }
 
-/// Where a credential comes from that does not last.
+/// The source of a credential that can change.
 enum Source {
     Program(Box<ExecConfig>),
-    Files { certificate: String, key: String },
+    /// At least one of the two is set.
+    Files {
+        certificate_and_key: Option<(String, String)>,
+        token: Option<String>,
+    },
 }
 
 impl Source {
@@ -61,18 +65,30 @@ impl Source {
             return Some(Self::Program(Box::new(exec)));
         }
         let embedded = user.client_certificate_data.is_some() || user.client_key_data.is_some();
-        let (certificate, key) = user.client_certificate.clone().zip(user.client_key.clone())?;
-        (!embedded).then_some(Self::Files { certificate, key })
+        let certificate_and_key =
+            user.client_certificate.clone().zip(user.client_key.clone()).filter(|_| !embedded);
+        // kube reloads a token file itself, as in a pod, but fails on a trailing newline.
+        let needs_trimming =
+            |file: &String| std::fs::read_to_string(file).is_ok_and(|text| text.trim() != text);
+        let token = user.token_file.clone().filter(|file| user.token.is_none() && needs_trimming(file));
+        (certificate_and_key.is_some() || token.is_some())
+            .then_some(Self::Files { certificate_and_key, token })
     }
 
     async fn fetch(&self, timeout: Duration) -> Result<Credential, String> {
         match self {
             Self::Program(exec) => login::run(exec, timeout).await,
-            Self::Files { certificate, key } => Ok(Credential {
-                client_certificate_data: Some(read(certificate).await?),
-                client_key_data: Some(read(key).await?),
-                ..Credential::default()
-            }),
+            Self::Files { certificate_and_key, token } => {
+                let mut credential = Credential::default();
+                if let Some((certificate, key)) = certificate_and_key {
+                    credential.client_certificate_data = Some(read("client-certificate", certificate).await?);
+                    credential.client_key_data = Some(read("client-key", key).await?);
+                }
+                if let Some(token) = token {
+                    credential.token = Some(read("tokenFile", token).await?);
+                }
+                Ok(credential)
+            }
         }
     }
 
@@ -90,8 +106,9 @@ impl Source {
     }
 }
 
-async fn read(file: &str) -> Result<String, String> {
-    tokio::fs::read_to_string(file).await.map_err(|error| format!("{file} cannot be read: {error}"))
+/// The error names the field, because its value may be a key that was pasted in place of a path.
+async fn read(field: &str, file: &str) -> Result<String, String> {
+    tokio::fs::read_to_string(file).await.map_err(|error| format!("cannot read the file in {field}: {error}"))
 }
 
 /// A credential, and the connections made with it.
@@ -179,7 +196,7 @@ impl Renewal {
         let mut state = self.state();
         match &result {
             Ok(session) => (state.session, state.refused) = (Some(Arc::clone(session)), false),
-            Err(error) if !state.failing => warn!(%error, "no new credential for the API server"),
+            Err(error) if !state.failing => warn!(%error, "cannot refresh the credential for the API server"),
             Err(_) => {}
         }
         (state.ended, state.failing) = (Some(Instant::now()), result.is_err());

@@ -3,10 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use flagship_k8s_client::{LOGIN_TIMEOUT, client, config, log_in};
-use kube::config::Kubeconfig;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use flagship_k8s_client::{LOGIN_TIMEOUT, client, config, log_in, parse, retrying_when_throttled};
 use kube::{Client, Config};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::server::WebPkiClientVerifier;
@@ -68,7 +69,7 @@ impl Server {
             "users": [{"name": "a", "user": user}],
             "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
         });
-        config(&Kubeconfig::from_yaml(&file.to_string()).unwrap(), Some("a")).unwrap()
+        config(&parse(file.to_string().as_bytes()).unwrap(), Some("a")).unwrap()
     }
 
     /// A user whose login program notes each run, and then is this script.
@@ -174,7 +175,7 @@ async fn a_login_that_fails_names_its_program_and_no_secret() {
         (
             server.program("echo secret"),
             LOGIN_TIMEOUT,
-            "sh printed no ExecCredential with a token or a certificate",
+            "sh did not print an ExecCredential with a token or a certificate",
         ),
         (absent, LOGIN_TIMEOUT, "no-such-login is not installed: ask your admin"),
     ] {
@@ -201,4 +202,60 @@ async fn a_rotated_certificate_is_taken_up_and_no_request_fails() {
         error => panic!("{error}"),
     })
     .await;
+}
+
+#[tokio::test]
+async fn the_credential_is_the_one_that_kubectl_would_send() {
+    let server = Server::start().await;
+    let file = server.write("token", "from-file\n");
+    let (certificate, key) = server.issue("first");
+    let wrapped = |pem: String| {
+        let base64 = BASE64_STANDARD.encode(pem);
+        format!("{}\n{}\n", &base64[..76], &base64[76..])
+    };
+    let (certificate, key) = (wrapped(certificate.pem()), wrapped(key.serialize_pem()));
+    for (user, expected) in [
+        (json!({"token": "inline\n", "client-key": "unused"}), "inline"),
+        (json!({"tokenFile": file}), "from-file"),
+        (json!({"token": "inline", "tokenFile": file}), "from-file"),
+        (json!({"token": "inline", "tokenFile": "/missing"}), "inline"),
+        (json!({"auth-provider": {"name": "oidc", "config": {"id-token": "opaque"}}}), "opaque"),
+        (
+            json!({"client-certificate-data": certificate, "client-key-data": key, "exec": {"command": "false"}}),
+            "first",
+        ),
+    ] {
+        assert_eq!(who(&client(server.config(&user)).unwrap()).await, expected, "{user}");
+    }
+}
+
+#[tokio::test]
+async fn an_untrusted_server_is_explained() {
+    let server = Server::start().await;
+    let mut config = server.config(&json!({}));
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "another CA");
+    config.root_cert = Some(vec![params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()]);
+    let said = who(&client(config).unwrap()).await;
+    assert!(said.contains("signed by an unknown CA: set certificate-authority"), "{said}");
+}
+
+#[tokio::test]
+async fn a_throttled_request_is_repeated_within_its_budget() {
+    for (code, refusals, expected_requests, expected) in
+        [(429, 1, 2, "ok"), (429, 9, 2, "busy"), (503, 1, 1, "busy")]
+    {
+        let requests = Arc::new(AtomicU32::new(0));
+        let counter = Arc::clone(&requests);
+        let service = tower::service_fn(move |_| {
+            let is_refused = counter.fetch_add(1, Ordering::Relaxed) < refusals;
+            let (code, text) = if is_refused { (code, "busy") } else { (200, "ok") };
+            let response = http::Response::builder().status(code).header("retry-after", "1");
+            std::future::ready(response.body(kube::client::Body::from(text.as_bytes().to_vec())))
+        });
+        let client = retrying_when_throttled(Client::new(service, "default"), Duration::from_secs(1));
+        let said = who(&client).await;
+        assert!(said.contains(expected), "{said}");
+        assert_eq!(requests.load(Ordering::Relaxed), expected_requests);
+    }
 }

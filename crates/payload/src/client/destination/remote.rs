@@ -118,9 +118,7 @@ fn names(keys: &Keys) -> String {
 
 fn reach(text: &[u8]) -> Result<Client, Unusable> {
     let invalid = |error: &dyn std::fmt::Display| Unusable::Invalid(error.to_string());
-    let text = std::str::from_utf8(text).map_err(|error| invalid(&error))?;
-    // The library's errors quote the text, which is a secret.
-    let kubeconfig = Kubeconfig::from_yaml(text).map_err(|_| invalid(&"it has another form"))?;
+    let kubeconfig = flagship_k8s_client::parse(text).map_err(|error| invalid(&error))?;
     is_whole(&kubeconfig)?;
     let config = flagship_k8s_client::config(&kubeconfig, None).map_err(|error| invalid(&error))?;
     connect(config).map_err(|error| invalid(&error))
