@@ -185,6 +185,8 @@ pub enum PkiCommand {
     /// Make or renew a cluster's certificate, with the CA that `init-clusters` made
     #[command(mut_arg("secret_name", cluster_secret), mut_arg("days", cluster_days))]
     AddCluster(PkiClusterArgs),
+    /// Renew the certificates of clusters, members and witnesses, each in its own Secret
+    Renew(crate::pki::renew::RenewArgs),
     /// Show what certificates say: identity, authority, expiry
     Show(PkiShowArgs),
 }

@@ -3,6 +3,7 @@
 use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 
 use crate::args::{CheckArgs, ClusterArgs, CompletionArgs, FleetArgs, PkiCommand, RunArgs, StatusArgs};
+use crate::connect::args::ConnectArgs;
 use crate::hints::Hints;
 use crate::install::args::{InstallArgs, MigrateArgs, UninstallArgs};
 use crate::operator::args::{
@@ -10,6 +11,7 @@ use crate::operator::args::{
     SwitchoverArgs,
 };
 use crate::payload::args::PayloadCommand;
+use crate::protect::args::{ProtectArgs, UnprotectArgs};
 use crate::repository::args::RepositoryCommand;
 use crate::witness::WitnessArgs;
 
@@ -83,6 +85,8 @@ impl Command {
             | Self::Resume(ResumeArgs { fleet, .. })
             | Self::Fleet(FleetCommand::ForceLead(ForceLeadArgs { fleet, .. })) => fleet.hints(),
             Self::Fleet(FleetCommand::Admit(args) | FleetCommand::Forget(args)) => Hints::new(&args.clusters),
+            Self::Fleet(FleetCommand::Unprotect(args)) => args.choice.hints(),
+            Self::Payload(PayloadCommand::Apply(args)) => args.fleet.hints(),
             _ => Hints::new(&ClusterArgs::default()),
         }
     }
@@ -104,11 +108,26 @@ pub enum FleetCommand {
     Drain(DrainArgs),
     /// `flagship undrain`.
     Undrain(DrainedCluster),
+    /// `flagship connect`.
+    Connect(Box<ConnectArgs>),
+    /// `flagship protect`.
+    Protect(Box<ProtectArgs>),
+    /// `flagship unprotect`.
+    Unprotect(Box<UnprotectArgs>),
 }
 
 // How a `FleetCommand` is typed.
 #[derive(Subcommand)]
 enum Syntax {
+    /// Install Flagship in clusters, give them certificates, and test the links between them
+    #[command(display_order = 0)]
+    Connect(Box<ConnectArgs>),
+    /// Make a running application fail over to other clusters, without restarting a pod
+    #[command(display_order = 0)]
+    Protect(Box<ProtectArgs>),
+    /// End an application's protection: it keeps running where it runs, and nowhere else
+    #[command(display_order = 0)]
+    Unprotect(Box<UnprotectArgs>),
     /// Tell the fleet what it cannot find out by itself, or write its repository for Flux
     #[command(subcommand)]
     Fleet(FleetSyntax),
@@ -137,6 +156,9 @@ impl FromArgMatches for FleetCommand {
             Syntax::Fleet(FleetSyntax::Forget(args)) => Self::Forget(args),
             Syntax::Fleet(FleetSyntax::ForceLead(args)) => Self::ForceLead(args),
             Syntax::Fleet(FleetSyntax::Repository(command)) => Self::Repository(command),
+            Syntax::Connect(args) => Self::Connect(args),
+            Syntax::Protect(args) => Self::Protect(args),
+            Syntax::Unprotect(args) => Self::Unprotect(args),
             Syntax::Drain(args) => Self::Drain(args),
             Syntax::Undrain(args) => Self::Undrain(args),
         })

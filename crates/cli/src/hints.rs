@@ -6,7 +6,8 @@
 use crate::args::ClusterArgs;
 
 /// Verbs that are about one fleet, and those that are about all that they find.
-const FLEET_VERBS: [&str; 6] = ["explain", "history", "switchover", "pause", "resume", "fleet"];
+const FLEET_VERBS: [&str; 8] =
+    ["explain", "history", "switchover", "drill", "pause", "resume", "fleet", "apply"];
 const CLUSTER_VERBS: [&str; 5] = ["status", "check", "migrate", "drain", "undrain"];
 /// Programs whose name begins a command.
 const PROGRAMS: [&str; 4] = ["flagship ", "kubectl ", "helm ", "nc "];
@@ -177,7 +178,7 @@ impl Hints {
     }
 
     fn flags(&self, call: &str) -> Vec<String> {
-        let verb = call.split(' ').next().unwrap_or_default();
+        let verb = call.trim_start_matches("payload ").split(' ').next().unwrap_or_default();
         if !FLEET_VERBS.contains(&verb) && !CLUSTER_VERBS.contains(&verb) {
             return Vec::new();
         }

@@ -3,12 +3,14 @@
 //! `run` and `witness` are only described here.
 
 mod advice;
+mod application;
 mod args;
 mod bounded;
 mod check;
 mod cluster;
 mod cluster_flags;
 mod command;
+mod connect;
 mod exit;
 mod fleet;
 mod heirs;
@@ -23,12 +25,14 @@ mod out;
 mod outlook;
 mod payload;
 mod pki;
+mod protect;
 mod reference;
 mod repository;
 mod status;
 mod style;
 mod witness;
 mod workloads;
+mod writer;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 
@@ -108,7 +112,7 @@ async fn carry_out(command: Command) -> Result<Dispatched, Stop> {
         Command::Uninstall(args) => install::uninstall::run(&args).await?,
         Command::Migrate(args) => install::migrate::run(&args).await?,
         Command::Crd => crd()?,
-        Command::Pki(command) => pki::run(&command)?,
+        Command::Pki(command) => pki::run(&command).await?,
         Command::Fleet(command) => fleet::run(&command).await?,
         Command::Completion(args) => completion(args.shell)?,
         Command::Version => out::print(&Cli::command().render_version()).map(|()| Exit::Success)?,

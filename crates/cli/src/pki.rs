@@ -1,5 +1,8 @@
 //! `flagship pki`: files for people to look at and manifests to apply, and what to do with them.
 
+pub(crate) mod renew;
+pub(crate) mod store;
+
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::SystemTime;
@@ -15,6 +18,7 @@ use crate::args::{
 };
 use crate::exit::{Exit, Stop};
 use crate::hints::quoted;
+use crate::install::objects::Named;
 use crate::out::print;
 use crate::style::{Style, Tone, printable};
 
@@ -28,18 +32,27 @@ impl From<PkiError> for Stop {
     }
 }
 
-pub(crate) fn run(command: &PkiCommand) -> Result<Exit, Stop> {
+pub(crate) async fn run(command: &PkiCommand) -> Result<Exit, Stop> {
     match command {
         PkiCommand::Init(args) => init(args),
         PkiCommand::AddMember(args) => add(args),
         PkiCommand::InitClusters(args) => init_clusters(args),
         PkiCommand::AddCluster(args) => add_cluster(args),
+        PkiCommand::Renew(args) => renew::run(args).await,
         PkiCommand::Show(args) => show(args),
     }
 }
 
 fn secret(args: &IssueArgs) -> SecretSettings {
     SecretSettings { namespace: args.namespace.clone(), name: args.secret_name.clone() }
+}
+
+/// A renewal without flags keeps the Secret's name: with the default, it would replace another fleet's Secret.
+fn secret_as_before(args: &IssueArgs, dir: &Path, default_name: &str) -> SecretSettings {
+    let given = secret(args);
+    let is_default = given == SecretSettings { name: default_name.into(), ..SecretSettings::default() };
+    let before = store::secret(dir).filter(|_| is_default).map(|secret| Named::of_manifest(&secret));
+    before.map_or(given, |before| SecretSettings { namespace: before.namespace, name: before.name })
 }
 
 fn init(args: &PkiInitArgs) -> Result<Exit, Stop> {
@@ -55,7 +68,7 @@ fn init(args: &PkiInitArgs) -> Result<Exit, Stop> {
         &args.out,
         args.issue.force,
     )?;
-    print(&next_steps(&written, &args.out, &args.issue, Some(&args.fleet)))?;
+    print(&next_steps(&written, &args.out, &secret(&args.issue), Some(&args.fleet)))?;
     Ok(Exit::Success)
 }
 
@@ -63,13 +76,15 @@ fn add(args: &PkiAddArgs) -> Result<Exit, Stop> {
     belongs_to(args)?;
     let validity = Validity::days(args.issue.days)?;
     let mut written = Written { members: Vec::new(), files: Vec::new() };
+    let mut settings = secret(&args.issue);
     for member in &args.members {
-        let one =
-            flagship_pki::add_member(&args.out, member, validity, &secret(&args.issue), args.issue.force)?;
+        settings =
+            secret_as_before(&args.issue, &args.out.join(member.as_str()), &SecretSettings::default().name);
+        let one = flagship_pki::add_member(&args.out, member, validity, &settings, args.issue.force)?;
         written.members.extend(one.members);
         written.files.extend(one.files);
     }
-    print(&next_steps(&written, &args.out, &args.issue, None))?;
+    print(&next_steps(&written, &args.out, &settings, None))?;
     Ok(Exit::Success)
 }
 
@@ -88,15 +103,23 @@ fn init_clusters(args: &PkiInitClustersArgs) -> Result<Exit, Stop> {
     Ok(Exit::Success)
 }
 
-fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<Exit, Stop> {
-    let authority = ClusterAuthority::open(out)?.ok_or_else(|| {
+fn cluster_authority(dir: &Path) -> Result<ClusterAuthority, Stop> {
+    ClusterAuthority::open(dir)?.ok_or_else(|| {
         let message = format!(
             "{} has no ca.key: set --out to the directory that flagship pki init-clusters created",
-            out.display()
+            dir.display()
         );
         Stop::new(Exit::NotFound, message)
-    })?;
-    let written = authority.add(names, Validity::days(issue.days)?, &secret(issue), out, issue.force)?;
+    })
+}
+
+fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<Exit, Stop> {
+    let settings = match names.as_slice() {
+        [name] => secret_as_before(issue, &out.join(name.as_str()), &SecretSettings::for_cluster().name),
+        _ => secret(issue),
+    };
+    let written =
+        cluster_authority(out)?.add(names, Validity::days(issue.days)?, &settings, out, issue.force)?;
     print(&(apply_secrets(&written, out, "each cluster") + CLUSTER_STEPS))?;
     Ok(Exit::Success)
 }
@@ -147,7 +170,7 @@ fn apply_secrets(written: &Written, dir: &Path, place: &str) -> String {
 }
 
 /// `made`: the fleet whose authority has just been made.
-fn next_steps(written: &Written, dir: &Path, issue: &IssueArgs, made: Option<&Callsign>) -> String {
+fn next_steps(written: &Written, dir: &Path, secret: &SecretSettings, made: Option<&Callsign>) -> String {
     let mut out = apply_secrets(written, dir, "each member's cluster");
     let dir = dir.display();
     let _ = writeln!(
@@ -155,7 +178,7 @@ fn next_steps(written: &Written, dir: &Path, issue: &IssueArgs, made: Option<&Ca
         "Check the contexts: they are guessed from the names. The Secret is named {}, in namespace {}; \
          each further fleet on the same daemon needs a different --secret-name. For a witness or daemon \
          outside a pod, pass its directory as --tls-dir instead.",
-        issue.secret_name, issue.namespace
+        secret.name, secret.namespace
     );
     if let Some(fleet) = made {
         let _ = writeln!(
@@ -239,7 +262,7 @@ mod tests {
             force: false,
         };
         let written = Written { members: Vec::new(), files: Vec::new() };
-        let next = next_steps(&written, Path::new("pki"), &issue, Some(&fleet));
+        let next = next_steps(&written, Path::new("pki"), &secret(&issue), Some(&fleet));
         assert!(
             next.contains("flagship pki add-member --fleet federation --member NAME --out pki"),
             "{next}"

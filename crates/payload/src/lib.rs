@@ -18,6 +18,7 @@ mod warm;
 pub use apply::check::{Action, Checked};
 pub use apply::conflicts::Rival;
 pub use apply::diff::{Change, Changes};
+pub use apply::export::{backends, dependencies, export, pod_labels};
 pub use apply::write::{Applied, ApplyOptions};
 pub use client::cluster::{CALL_TIMEOUT, Cluster};
 pub use client::destination::{client_to, connect};
@@ -30,6 +31,8 @@ pub use client::sources::{Keys, PlanError, SourceError, keys_of_config_map, keys
 pub use delete::dry_run::{TriedDelete, TriedStop};
 pub use delete::kept::MoveEffects;
 pub use flagship_types::{Denied, Purpose, WritePermit};
+pub use integrations::deployer;
+pub use integrations::integration::Deployer;
 pub use inventory::entries::{Entry, Inventory};
 pub use inventory::grace::{Endings, PodGrace};
 pub use inventory::progress::{Found, Progress, Tracker};

@@ -59,6 +59,12 @@ pub fn add_member(
     finish(member_files(dir, member, &certificate, &issued, secret).into(), vec![member.clone()], force)
 }
 
+/// The certificate in a CA's directory that belongs to its `ca.key`.
+pub fn signer(dir: &Path) -> Result<String, PkiError> {
+    let read = |name: &str| fs::read_to_string(dir.join(name)).map_err(PkiError::io(dir.join(name)));
+    signer_of(&read("ca.crt")?, &read("ca.key")?, &dir.join("ca.crt"))
+}
+
 pub(crate) fn signer_of(certificates: &str, key: &str, path: &Path) -> Result<String, PkiError> {
     let malformed = |problem: String| PkiError::Malformed { path: path.to_owned(), problem };
     crate::report::split_pem(certificates)

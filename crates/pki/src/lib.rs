@@ -13,7 +13,7 @@ mod secret;
 pub use authority::{Authority, Issued, Validity};
 pub use chain::is_issued_by;
 pub use cluster::ClusterAuthority;
-pub use directory::{Written, add_member, init};
+pub use directory::{Written, add_member, init, signer};
 pub use error::PkiError;
 pub use report::{CertificateReport, read_authorities, show};
 pub use secret::SecretSettings;

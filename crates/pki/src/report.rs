@@ -54,6 +54,13 @@ pub struct CertificateReport {
 }
 
 impl CertificateReport {
+    /// Of the first certificate in a PEM text, which has no path. `None` if there is none.
+    pub fn of_pem(pem: &[u8], now: Timestamp) -> Option<Self> {
+        let block =
+            Pem::iter_from_buffer(pem).map_while(Result::ok).find(|block| block.label == "CERTIFICATE")?;
+        Some(report(Path::new(""), &block.contents, &block.parse_x509().ok()?, now))
+    }
+
     /// The cluster it is for, if it names exactly one.
     pub fn cluster(&self) -> Option<ClusterIdentity> {
         ClusterIdentity::among(self.uris.iter().map(String::as_str))

@@ -8,7 +8,7 @@ mod links;
 mod objects;
 mod preflight;
 pub(crate) mod report;
-mod rights;
+pub(crate) mod rights;
 #[cfg(test)]
 mod tests;
 mod tracking;

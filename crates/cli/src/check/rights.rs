@@ -16,7 +16,7 @@ use crate::bounded::{REQUESTS, bounded};
 use crate::cluster::{Cluster, ClusterError};
 
 /// What applying, watching and deleting an object needs.
-const PAYLOAD_VERBS: [&str; 6] = ["get", "list", "watch", "create", "patch", "delete"];
+pub(crate) const PAYLOAD_VERBS: [&str; 6] = ["get", "list", "watch", "create", "patch", "delete"];
 /// What serving an object needs.
 const OWN_VERBS: [&str; 4] = ["get", "list", "watch", "patch"];
 /// Access reviews in flight: they are many, and the API server answers them from memory.
@@ -330,7 +330,7 @@ async fn ask(
 }
 
 /// Kinds that the built-in role `edit` covers in full.
-fn is_in_edit(group: &str, resource: &str) -> bool {
+pub(crate) fn is_in_edit(group: &str, resource: &str) -> bool {
     let resources: &[&str] = match group {
         "" => &[
             "configmaps",

@@ -80,7 +80,7 @@ pub struct Installation {
 
 impl Installation {
     /// The default one, for payloads in this namespace.
-    pub(super) fn for_namespace(namespace: &str) -> Self {
+    pub(crate) fn for_namespace(namespace: &str) -> Self {
         Self {
             image: IMAGE.into(),
             image_pull_secret: None,
@@ -159,7 +159,7 @@ pub struct Contexts {
 }
 
 impl Contexts {
-    pub(super) fn clusters(&self) -> ClusterArgs {
+    pub(crate) fn clusters(&self) -> ClusterArgs {
         let (kubeconfig, contexts) = (self.kubeconfig.clone(), self.contexts.clone());
         ClusterArgs {
             kubeconfig,
@@ -171,7 +171,7 @@ impl Contexts {
     }
 }
 
-fn word(text: &str) -> Result<String, &'static str> {
+pub(crate) fn word(text: &str) -> Result<String, &'static str> {
     let is_word = !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic());
     is_word.then(|| text.into()).ok_or("must be non-empty printable ASCII without spaces")
 }
@@ -183,7 +183,7 @@ pub(crate) fn namespace(text: &str) -> Result<String, &'static str> {
     is_name.then(|| text.into()).ok_or("a namespace must be 1 to 63 lower-case letters, digits or dashes, and cannot start or end with a dash")
 }
 
-fn annotation(text: &str) -> Result<(String, String), &'static str> {
+pub(crate) fn annotation(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').and_then(|(key, value)| Some((word(key).ok()?, value.into())));
     pair.ok_or("expected KEY=VALUE")
 }

@@ -2,11 +2,11 @@
 
 pub(crate) mod args;
 pub(crate) mod migrate;
-mod objects;
-mod preflight;
-mod render;
+pub(crate) mod objects;
+pub(crate) mod preflight;
+pub(crate) mod render;
 pub(crate) mod uninstall;
-mod verify;
+pub(crate) mod verify;
 
 use std::time::Duration;
 
@@ -23,13 +23,13 @@ use args::{Contexts, InstallArgs, Installation};
 use objects::{Named, kind};
 
 /// The daemon's namespace.
-const SYSTEM: &str = "kube-vip-multi-cluster-system";
+pub(crate) const SYSTEM: &str = "kube-vip-multi-cluster-system";
 /// The name of its Deployment and its ServiceAccount.
-const DAEMON: &str = "kube-vip-multi-cluster-controller-manager";
+pub(crate) const DAEMON: &str = "kube-vip-multi-cluster-controller-manager";
 /// The labels of its pods.
 const DAEMON_PODS: &str = "control-plane=controller-manager";
 /// The name of the RoleBinding in each namespace of payloads.
-const PAYLOADS: &str = "kube-vip-multi-cluster-payloads";
+pub(crate) const PAYLOADS: &str = "kube-vip-multi-cluster-payloads";
 
 /// How long something that was deleted may take to go: a pod has 40 s, and a cloud's load balancer takes minutes.
 const GONE_WITHIN: Duration = Duration::from_secs(300);
@@ -91,11 +91,11 @@ async fn report(
     Ok(report.exit())
 }
 
-fn deployment() -> Named {
+pub(crate) fn deployment() -> Named {
     Named::new(kind("apps/v1", "Deployment"), SYSTEM, DAEMON)
 }
 
-fn service() -> Named {
+pub(crate) fn service() -> Named {
     Named::new(kind("v1", "Service"), SYSTEM, "multi-cluster-service")
 }
 
@@ -108,9 +108,20 @@ async fn service_type(cluster: &Cluster) -> Result<Option<String>, ClusterError>
 }
 
 /// For verbs that write: they begin only if every cluster can be asked.
-async fn reach_all(contexts: &Contexts) -> Result<Vec<Cluster>, Stop> {
+pub(crate) async fn reach_all(contexts: &Contexts) -> Result<Vec<Cluster>, Stop> {
     let connections = connect(&contexts.clusters()).await.into_iter();
     connections.map(|(context, cluster)| cluster.map_err(in_context(&context))).collect()
+}
+
+/// The cluster of one context.
+pub(crate) async fn reach_one(flags: &ClusterArgs, context: &str) -> Result<Cluster, Stop> {
+    let mut connections = connect(&ClusterArgs { contexts: vec![context.into()], ..flags.clone() }).await;
+    match connections.pop() {
+        Some((name, cluster)) if connections.is_empty() && !context.trim().is_empty() => {
+            cluster.map_err(in_context(&name))
+        }
+        _ => Err(Stop::new(Exit::Usage, printable(&format!("{context:?} is not the name of one context")))),
+    }
 }
 
 fn in_context(context: &str) -> impl Fn(ClusterError) -> Stop {

@@ -15,33 +15,33 @@ const PAGE: u32 = 500;
 /// Pages of one list: more objects of a kind than a cluster is made for.
 const MAX_PAGES: usize = 400;
 
-pub(super) const RBAC: &str = "rbac.authorization.k8s.io/v1";
+pub(crate) const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
 /// A kind whose plural follows from its name.
-pub(super) fn kind(api_version: &str, kind: &str) -> ApiResource {
+pub(crate) fn kind(api_version: &str, kind: &str) -> ApiResource {
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
 }
 
-pub(super) fn multiclusters() -> ApiResource {
+pub(crate) fn multiclusters() -> ApiResource {
     ApiResource::erase::<flagship_k8s_api::MultiCluster>(&())
 }
 
 /// Names one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Named {
-    pub(super) kind: ApiResource,
+pub(crate) struct Named {
+    pub(crate) kind: ApiResource,
     /// Empty outside of namespaces.
-    pub(super) namespace: String,
-    pub(super) name: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
 }
 
 impl Named {
-    pub(super) fn new(kind: ApiResource, namespace: &str, name: &str) -> Self {
+    pub(crate) fn new(kind: ApiResource, namespace: &str, name: &str) -> Self {
         Self { kind, namespace: namespace.into(), name: name.into() }
     }
 
-    pub(super) fn of_manifest(manifest: &Value) -> Self {
+    pub(crate) fn of_manifest(manifest: &Value) -> Self {
         let text = |pointer| manifest.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         Self::new(
             kind(text("/apiVersion"), text("/kind")),
@@ -50,25 +50,25 @@ impl Named {
         )
     }
 
-    pub(super) fn api(&self, cluster: &Cluster) -> Api<DynamicObject> {
+    pub(crate) fn api(&self, cluster: &Cluster) -> Api<DynamicObject> {
         api(cluster, &self.kind, &self.namespace)
     }
 
-    pub(super) async fn get(&self, cluster: &Cluster) -> Result<Option<DynamicObject>, ClusterError> {
+    pub(crate) async fn get(&self, cluster: &Cluster) -> Result<Option<DynamicObject>, ClusterError> {
         cluster.call(found(self.api(cluster).get(&self.name))).await
     }
 
-    pub(super) async fn merge(&self, cluster: &Cluster, patch: &Value) -> Result<(), ClusterError> {
+    pub(crate) async fn merge(&self, cluster: &Cluster, patch: &Value) -> Result<(), ClusterError> {
         let (api, params, patch) = (self.api(cluster), PatchParams::default(), Patch::Merge(patch));
         cluster.call(found(api.patch(&self.name, &params, &patch))).await.map(drop)
     }
 
-    pub(super) async fn delete(&self, cluster: &Cluster) -> Result<(), ClusterError> {
+    pub(crate) async fn delete(&self, cluster: &Cluster) -> Result<(), ClusterError> {
         cluster.call(found(self.api(cluster).delete(&self.name, &DeleteParams::background()))).await.map(drop)
     }
 
     /// The command that does `verb` to it.
-    pub(super) fn kubectl(&self, cluster: &Cluster, verb: &str) -> String {
+    pub(crate) fn kubectl(&self, cluster: &Cluster, verb: &str) -> String {
         let mut command = format!("{} {verb} {}", cluster.kubectl, self.kind.kind.to_lowercase());
         if !self.namespace.is_empty() {
             command = format!("{command} --namespace {}", quoted(&self.namespace));
@@ -85,7 +85,7 @@ impl fmt::Display for Named {
 }
 
 /// The objects of a kind with these labels. An empty namespace or selector stands for all.
-pub(super) async fn list(
+pub(crate) async fn list(
     cluster: &Cluster,
     kind: &ApiResource,
     namespace: &str,
@@ -113,7 +113,7 @@ pub(super) async fn list(
 }
 
 /// Those of these objects that are there.
-pub(super) async fn existing(
+pub(crate) async fn existing(
     cluster: &Cluster,
     objects: impl IntoIterator<Item = Named>,
 ) -> Result<Vec<Named>, ClusterError> {
@@ -127,12 +127,12 @@ pub(super) async fn existing(
 }
 
 /// The items of a list in an object; none if it is missing.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
 /// An answer, or `None` for "not found".
-pub(super) async fn found<T>(call: impl Future<Output = kube::Result<T>>) -> kube::Result<Option<T>> {
+pub(crate) async fn found<T>(call: impl Future<Output = kube::Result<T>>) -> kube::Result<Option<T>> {
     match call.await {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         answer => answer.map(Some),

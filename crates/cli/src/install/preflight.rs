@@ -32,7 +32,7 @@ const FENCING_SINCE: (u32, u32) = (1, 30);
 /// What `kubectl apply` does to an object.
 const VERBS: [&str; 3] = ["get", "create", "patch"];
 
-pub(super) async fn findings(
+pub(crate) async fn findings(
     cluster: &Cluster,
     chosen: &Installation,
     manifests: &[Value],

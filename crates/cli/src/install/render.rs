@@ -10,6 +10,7 @@ use crate::exit::{Exit, Stop};
 
 const INSTALL: &str = include_str!("../../../../deploy/install.yaml");
 const SERVICE: &str = include_str!("../../../../deploy/service.yaml");
+const WITNESS: &str = include_str!("../../../../deploy/witness/witness.yaml");
 const FENCING: &str = include_str!("../../../../deploy/extra/fencing.yaml");
 
 const HEAD: &str = "\
@@ -18,7 +19,7 @@ const HEAD: &str = "\
 ";
 
 /// All objects, in the order in which they are applied.
-pub(super) fn objects(chosen: &Installation) -> Result<Vec<Value>, Stop> {
+pub(crate) fn objects(chosen: &Installation) -> Result<Vec<Value>, Stop> {
     if chosen.load_balancer_ip.is_some() && chosen.service_type != ServiceType::LoadBalancer {
         return Err(Stop::new(Exit::Usage, "--load-balancer-ip requires --service-type LoadBalancer"));
     }
@@ -38,19 +39,46 @@ pub(super) fn objects(chosen: &Installation) -> Result<Vec<Value>, Stop> {
     Ok(objects)
 }
 
-pub(super) fn yaml(objects: &[Value]) -> Result<String, Stop> {
-    let documents: Result<Vec<String>, _> = objects.iter().map(serde_saphyr::to_string).collect();
-    Ok(format!("{HEAD}{}", documents.map_err(broken)?.join("---\n")))
+/// The objects of a witness with a cluster identity, which is told its name by the environment.
+pub(crate) fn witness(chosen: &Installation) -> Result<Vec<Value>, Stop> {
+    let objects = serde_saphyr::from_multiple::<Value>(WITNESS).map_err(broken)?.into_iter();
+    let adapt = |mut object: Value| match object["kind"].as_str() {
+        Some("Deployment") => {
+            if let Some(args) = object["spec"]["template"]["spec"]["containers"][0]["args"].as_array_mut() {
+                let is_of_one_fleet = |arg: &str| arg.starts_with("--callsign") || arg.starts_with("--fleet");
+                args.retain(|arg| !arg.as_str().is_some_and(is_of_one_fleet));
+            }
+            with_image(object, chosen)
+        }
+        Some("Service") => service(object, chosen),
+        _ => object,
+    };
+    Ok(objects.map(adapt).collect())
 }
 
-fn deployment(mut deployment: Value, chosen: &Installation) -> Value {
-    deployment["spec"]["replicas"] = json!(chosen.replicas);
+/// The RoleBinding that lets the daemon apply payloads in a namespace.
+pub(crate) fn payload_binding(namespace: &str) -> Result<Value, Stop> {
+    let mut objects = objects(&Installation::for_namespace(namespace))?.into_iter();
+    objects.find(|object| object["metadata"]["name"] == PAYLOADS).ok_or_else(|| broken("no RoleBinding"))
+}
+
+pub(super) fn yaml(objects: &[Value]) -> Result<String, Stop> {
+    Ok(format!("{HEAD}{}", crate::writer::yaml(objects)?))
+}
+
+fn with_image(mut deployment: Value, chosen: &Installation) -> Value {
     let pod = &mut deployment["spec"]["template"]["spec"];
     if let Some(secret) = &chosen.image_pull_secret {
         pod["imagePullSecrets"] = json!([{"name": secret}]);
     }
-    let container = &mut pod["containers"][0];
-    container["image"] = json!(chosen.image);
+    pod["containers"][0]["image"] = json!(chosen.image);
+    deployment
+}
+
+fn deployment(deployment: Value, chosen: &Installation) -> Value {
+    let mut deployment = with_image(deployment, chosen);
+    deployment["spec"]["replicas"] = json!(chosen.replicas);
+    let container = &mut deployment["spec"]["template"]["spec"]["containers"][0];
     if let Some(args) = container["args"].as_array_mut() {
         args.extend(chosen.allow_cross_namespace.then(|| json!("--allow-cross-namespace")));
         args.extend(chosen.cluster_name.iter().map(|name| json!(format!("--cluster-name={name}"))));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kube::api::DynamicObject;
+use serde_json::Value;
 
 use super::objects::{items, kind, list};
 use super::{DAEMON, DAEMON_PODS, SYSTEM, deployment, service};
@@ -37,7 +38,8 @@ async fn replicas(cluster: &Cluster, daemon: &DynamicObject) -> Result<Finding, 
         return Ok(Finding::fail(Topic::Clusters, "the daemon's Deployment is scaled to 0 replicas", scale));
     }
     if !is_rolled_out {
-        let why = pods.iter().find_map(|(_, pod)| trouble(pod)).unwrap_or("its rollout has not finished");
+        let why =
+            pods.iter().find_map(|(_, pod)| trouble(&pod.data)).unwrap_or("its rollout has not finished");
         let describe = format!("inspect it: {kubectl} describe replicasets,pods --selector {DAEMON_PODS}");
         return Ok(Finding::fail(Topic::Clusters, format!("the daemon is not ready: {why}"), describe));
     }
@@ -58,8 +60,8 @@ async fn replicas(cluster: &Cluster, daemon: &DynamicObject) -> Result<Finding, 
 }
 
 /// What keeps a pod from running, in the words of its kubelet or of the scheduler.
-fn trouble(pod: &DynamicObject) -> Option<&str> {
-    let status = &pod.data["status"];
+pub(crate) fn trouble(pod: &Value) -> Option<&str> {
+    let status = &pod["status"];
     let waiting = items(&status["containerStatuses"]).map(|container| &container["state"]["waiting"]);
     let unmet = items(&status["conditions"]).filter(|condition| condition["status"] == "False");
     waiting.chain(unmet).find_map(|said| said["message"].as_str())

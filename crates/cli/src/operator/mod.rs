@@ -9,6 +9,6 @@ pub(crate) mod explain;
 pub(crate) mod force;
 pub(crate) mod history;
 pub(crate) mod pause;
-mod scene;
+pub(crate) mod scene;
 mod survey;
 pub(crate) mod switchover;

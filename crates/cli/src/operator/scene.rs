@@ -26,12 +26,12 @@ pub(super) const POLL: Duration = Duration::from_millis(100);
 
 /// A member in a cluster that can be asked.
 #[derive(Clone)]
-pub(super) struct Found {
-    pub(super) name: String,
+pub(crate) struct Found {
+    pub(crate) name: String,
     /// The name of its MultiCluster.
-    pub(super) object: String,
-    pub(super) namespace: String,
-    pub(super) cluster: Cluster,
+    pub(crate) object: String,
+    pub(crate) namespace: String,
+    pub(crate) cluster: Cluster,
     pub(super) status: MultiClusterStatus,
     pub(super) spec: flagship_k8s_api::MultiClusterSpec,
     /// Set if it is drained.
@@ -41,16 +41,16 @@ pub(super) struct Found {
 }
 
 /// The fleet that is meant.
-pub(super) struct Scene {
-    pub(super) view: FleetView,
-    pub(super) found: Vec<Found>,
+pub(crate) struct Scene {
+    pub(crate) view: FleetView,
+    pub(crate) found: Vec<Found>,
     /// Clusters that could not be asked, with the reason.
-    pub(super) unreachable: Vec<(String, String)>,
-    pub(super) hints: Hints,
+    pub(crate) unreachable: Vec<(String, String)>,
+    pub(crate) hints: Hints,
 }
 
 impl Scene {
-    pub(super) async fn look(args: &ClusterArgs, fleet: Option<&Callsign>) -> Result<Self, Stop> {
+    pub(crate) async fn look(args: &ClusterArgs, fleet: Option<&Callsign>) -> Result<Self, Stop> {
         let Survey { scenes, unreachable, .. } = Survey::of(args).await;
         let hints = Hints::new(args).of_fleet(fleet.map(Callsign::as_str));
         Ok(Self { hints, ..choose(scenes, fleet, &unreachable)? })
@@ -62,13 +62,13 @@ impl Scene {
     }
 
     /// The member of that name, if its cluster can be asked.
-    pub(super) fn find(&self, name: &str) -> Option<&Found> {
+    pub(crate) fn find(&self, name: &str) -> Option<&Found> {
         // A second object that was refused the callsign has no record.
         self.found.iter().filter(|one| one.name == name).min_by_key(|one| one.status.callsign.is_none())
     }
 
     /// Who leads, to be told something.
-    pub(super) fn leader(&self) -> Result<&Found, Stop> {
+    pub(crate) fn leader(&self) -> Result<&Found, Stop> {
         let view = &self.view;
         match view.leaders.as_slice() {
             [one] => self.find(&one.member).ok_or_else(|| self.elsewhere(&one.member)),

@@ -1,10 +1,12 @@
 //! What is typed to look at a payload before a daemon has it.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
 use crate::args::{CheckOutput, ClusterArgs};
+use crate::writer::WriterArgs;
 
 /// `flagship payload`.
 #[derive(Debug, Subcommand)]
@@ -15,6 +17,8 @@ pub enum PayloadCommand {
     Render(RenderArgs),
     /// Show what a payload would change in a cluster. Exits with 0 for no changes, 1 for changes, and above 1 on errors
     Diff(DiffArgs),
+    /// Release a change: update the leader's payload, and the standbys' once its rollout has succeeded
+    Apply(ApplyArgs),
 }
 
 /// What is looked at.
@@ -86,4 +90,30 @@ impl DiffArgs {
             ..ClusterArgs::default()
         }
     }
+}
+
+/// `flagship payload apply`.
+#[derive(Debug, Args)]
+pub struct ApplyArgs {
+    /// File or folder with manifests, or - for standard input. They replace the payload's objects of the same name
+    #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-", required_unless_present = "rollback")]
+    pub files: Vec<PathBuf>,
+    /// Read subfolders too
+    #[arg(short = 'R', long)]
+    pub recursive: bool,
+    /// Remove the objects that the files lack from the payload. PVCs stay in the clusters
+    #[arg(long)]
+    pub prune: bool,
+    /// Undo a failed release: give the leader the payload that the standbys have kept
+    #[arg(long, conflicts_with_all = ["files", "prune"])]
+    pub rollback: bool,
+    /// How long the payload has to stay ready before the standbys get it
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = flagship_types::parse_duration)]
+    pub min_ready: Duration,
+    /// Which fleet.
+    #[command(flatten)]
+    pub fleet: crate::operator::args::FleetChoice,
+    /// How changes are made.
+    #[command(flatten)]
+    pub writer: WriterArgs,
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use flagship_k8s_api::MultiCluster;
 use flagship_payload::{
-    ApiError, CALL_TIMEOUT, Changes, Failure, Failures, Inventory, ObjectError, Plan, PlanError, Progress,
-    SourceError, SourceText, client_to,
+    ApiError, CALL_TIMEOUT, Changes, Failure, Failures, Inventory, ObjectError, Owner, Plan, PlanError,
+    Progress, Reach, SourceError, SourceText, client_to,
 };
 use flagship_types::Term;
 
@@ -14,6 +14,7 @@ use super::input::{Input, Part, Payload};
 use super::text::text;
 use super::{files, reach};
 use crate::cluster::{Cluster, ClusterError, connect};
+use crate::connect::settings::allows_cross_namespace;
 use crate::exit::{Exit, Stop};
 use crate::out::print;
 use crate::style::Style;
@@ -39,7 +40,22 @@ async fn changes(args: &DiffArgs) -> Result<Changes, Stop> {
         return Err(Stop::failure(payload.wrong.join("\n")));
     }
     let object = object(&cluster, &mut payload, args.input.name.is_some()).await?;
-    compare(&cluster, &payload, object.as_ref(), args).await
+    compare(&cluster, &payload, object.as_ref(), reach(&args.input)).await
+}
+
+/// What these texts would change as the payload of an existing MultiCluster.
+pub(super) async fn of_member(
+    cluster: &Cluster,
+    owner: &Owner,
+    object: &MultiCluster,
+    texts: Vec<SourceText>,
+) -> Result<Changes, Stop> {
+    let parts = texts.into_iter().map(Part::Here).collect();
+    let payload = Payload { owner: owner.clone(), place: None, parts, wrong: Vec::new(), apply: None };
+    let daemon = crate::writer::read(cluster, &crate::install::deployment()).await;
+    // A daemon that cannot be read refuses such objects itself.
+    let is_confined = matches!(daemon, Ok(Some(daemon)) if !allows_cross_namespace(&daemon));
+    compare(cluster, &payload, Some(object), Reach { cross_namespace: !is_confined }).await
 }
 
 async fn cluster(args: &DiffArgs) -> Result<Cluster, Stop> {
@@ -96,7 +112,7 @@ async fn compare(
     cluster: &Cluster,
     payload: &Payload,
     object: Option<&MultiCluster>,
-    args: &DiffArgs,
+    reach: Reach,
 ) -> Result<Changes, Stop> {
     let context = cluster.context.as_str();
     let open = |client| flagship_payload::Cluster::new(client, CALL_TIMEOUT, Arc::new(()));
@@ -108,7 +124,7 @@ async fn compare(
     let destination = destination.unwrap_or_default();
     let client = client_to(&destination, &cluster.client, &payload.owner.namespace);
     let payloads = open(client).serving(&destination).with_owners_in(cluster.client.clone());
-    let plan = payloads.plan(&texts, &payload.owner, reach(&args.input)).await;
+    let plan = payloads.plan(&texts, &payload.owner, reach).await;
     let plan = plan.map_err(|error| unplanned(context, error))?;
     let force = apply.is_some_and(|apply| apply.force);
     let status = object.and_then(|object| object.status.as_ref());
@@ -158,7 +174,7 @@ async fn applied(
     Ok(applied)
 }
 
-fn unplanned(context: &str, error: PlanError) -> Stop {
+pub(crate) fn unplanned(context: &str, error: PlanError) -> Stop {
     match error {
         PlanError::Api(error) | PlanError::Source(SourceError::Api { error, .. }) => {
             unanswered(context, error)
@@ -168,7 +184,7 @@ fn unplanned(context: &str, error: PlanError) -> Stop {
     }
 }
 
-fn refused(context: &str, failures: Failures) -> Stop {
+pub(crate) fn refused(context: &str, failures: Failures) -> Stop {
     let no_answer = |failure: &Failure| match &failure.error {
         ObjectError::Api(error) if error.code() == 0 => Some(error.clone()),
         _ => None,

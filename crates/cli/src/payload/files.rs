@@ -12,7 +12,7 @@ use crate::exit::{Exit, Stop};
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// All texts, in the order in which they were given; those of a folder by name.
-pub(super) fn read(args: &InputArgs) -> Result<Vec<SourceText>, Stop> {
+pub(crate) fn read(args: &InputArgs) -> Result<Vec<SourceText>, Stop> {
     let mut texts = Vec::new();
     for path in &args.files {
         if path.as_os_str() == "-" {

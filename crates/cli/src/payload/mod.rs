@@ -1,10 +1,11 @@
 //! `flagship payload`: what the daemon would do with a payload, before it does it. Reading, planning and checking are the
 //! daemon's own; here is only what was given, and how the answer is shown.
 
+mod apply;
 pub(crate) mod args;
 mod beside;
-mod diff;
-mod files;
+pub(crate) mod diff;
+pub(crate) mod files;
 mod input;
 mod lint;
 mod offline;
@@ -23,6 +24,7 @@ pub(crate) async fn run(command: &PayloadCommand) -> Result<Exit, Stop> {
         PayloadCommand::Lint(args) => lint::run(args),
         PayloadCommand::Render(args) => render::run(args),
         PayloadCommand::Diff(args) => diff::run(args).await,
+        PayloadCommand::Apply(args) => apply::run(args).await,
     }
 }
 

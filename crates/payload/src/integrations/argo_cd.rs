@@ -6,7 +6,7 @@ use kube::core::ObjectMeta;
 use serde_json::{Map, Value};
 
 use super::helm;
-use super::integration::{Integration, Typed};
+use super::integration::{Deployer, Integration, Typed};
 use super::tracking::{Protection, Tracking};
 use crate::model::json::{items, text};
 use crate::model::object::{GroupKind, ObjectId, annotation, is_dns_label, is_dns_name, label};
@@ -26,6 +26,18 @@ pub(super) struct ArgoCd;
 impl Integration for ArgoCd {
     fn deploys_as(&self) -> &'static [&'static str] {
         &["argocd"]
+    }
+
+    /// Its instance label proves nothing: charts set it too.
+    fn deployer(&self, object: &ObjectMeta) -> Option<Deployer> {
+        let mut managers = object.managed_fields.iter().flatten().filter_map(|entry| entry.manager.as_ref());
+        let has_written = managers.any(|manager| manager.starts_with("argocd"));
+        let name = match annotation(object, TRACKING_ID).and_then(|id| id.split(':').next()) {
+            Some(name) => name,
+            None => label(object, INSTANCE_LABEL).filter(|_| has_written)?,
+        };
+        let release = "delete it without cascading, so that its objects stay, as in docs/protect.md#argo-cd";
+        Some(Deployer { name: format!("Argo CD Application {name}"), release, marks: &[TRACKING_ID, INSTANCE_LABEL] })
     }
 
     /// Argo CD asks a person about `confirm`, and here is none to ask.

@@ -6,7 +6,7 @@ use kube::core::ObjectMeta;
 use serde_json::{Map, Value, json};
 
 use super::helm;
-use super::integration::{Integration, Typed};
+use super::integration::{Deployer, Integration, Typed};
 use super::tracking::{Protection, Tracking};
 use crate::model::json::{condition, items};
 use crate::model::object::{GroupKind, ObjectId, annotation, annotations, is_dns_label, is_dns_name, label};
@@ -39,6 +39,22 @@ impl Kind {
 impl Integration for Flux {
     fn deploys_as(&self) -> &'static [&'static str] {
         &["kustomize-controller"]
+    }
+
+    fn deployer(&self, object: &ObjectMeta) -> Option<Deployer> {
+        let named = |kind, key| label(object, key).map(|name| format!("Flux {kind} {name}"));
+        let name = named("Kustomization", "kustomize.toolkit.fluxcd.io/name")
+            .or_else(|| named("HelmRelease", "helm.toolkit.fluxcd.io/name"))?;
+        let release = "suspend it, so that deleting it keeps its objects, and then remove it from Git, as in docs/protect.md#flux";
+        let marks = &[
+            "kustomize.toolkit.fluxcd.io/name",
+            "kustomize.toolkit.fluxcd.io/namespace",
+            "helm.toolkit.fluxcd.io/name",
+            "helm.toolkit.fluxcd.io/namespace",
+            "meta.helm.sh/release-name",
+            "meta.helm.sh/release-namespace",
+        ];
+        Some(Deployer { name, release, marks })
     }
 
     /// People have Flux ignore a custom resource while they edit it. That must not make it run in two clusters.

@@ -2,11 +2,12 @@
 
 use kube::core::ObjectMeta;
 
-use super::integration::Integration;
+use super::integration::{Deployer, Integration};
 use super::tracking::Protection;
 use crate::model::object::{GroupKind, annotation};
 
 pub(super) const KEEP: (&str, &str) = ("helm.sh/resource-policy", "keep");
+const RELEASE_NAME: &str = "meta.helm.sh/release-name";
 const SKIPPED_HOOKS: [&str; 7] =
     ["pre-delete", "post-delete", "pre-rollback", "post-rollback", "test", "test-success", "test-failure"];
 
@@ -15,6 +16,13 @@ pub(super) struct Helm;
 impl Integration for Helm {
     fn deploys_as(&self) -> &'static [&'static str] {
         &["helm", "Helm"]
+    }
+
+    /// Not by the label `managed-by`, which the output of `helm template` has too.
+    fn deployer(&self, object: &ObjectMeta) -> Option<Deployer> {
+        let name = format!("Helm release {}", annotation(object, RELEASE_NAME)?);
+        let release = "do not uninstall it, which deletes its objects; remove Helm's record of it as in docs/protect.md#helm";
+        Some(Deployer { name, release, marks: &[RELEASE_NAME, "meta.helm.sh/release-namespace"] })
     }
 
     fn has_keep_mark(&self, _: &GroupKind, object: &ObjectMeta) -> bool {

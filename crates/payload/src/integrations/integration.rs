@@ -9,11 +9,28 @@ use crate::model::object::{GroupKind, ObjectId};
 /// An object as JSON, with its kind.
 pub(crate) type Typed<'a> = (&'a GroupKind, &'a Value);
 
+/// A tool that manages an object, and would undo what others do to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Deployer {
+    /// The tool and its unit of deployment, as in `Helm release shop`.
+    pub name: String,
+    /// How to end its management and keep the objects running.
+    pub release: &'static str,
+    /// The keys of the labels and annotations by which it knows its objects.
+    pub marks: &'static [&'static str],
+}
+
 #[allow(unused_variables, reason = "the defaults ignore their arguments")]
 pub(crate) trait Integration: Sync {
     /// Prefixes of the field managers under which it deploys people's manifests.
     fn deploys_as(&self) -> &'static [&'static str] {
         &[]
+    }
+
+    /// Set if this tool manages the object.
+    fn deployer(&self, object: &ObjectMeta) -> Option<Deployer> {
+        None
     }
 
     /// Whether the object tells this tool never to delete it.

@@ -6,7 +6,7 @@ pub(crate) mod tracking;
 use kube::core::ObjectMeta;
 use serde_json::Value;
 
-use self::integration::Integration;
+use self::integration::{Deployer, Integration};
 use self::tracking::Tracking;
 use crate::model::object::{GroupKind, ObjectId};
 
@@ -28,6 +28,11 @@ integrations! {
 
 pub(crate) fn all() -> impl Iterator<Item = &'static dyn Integration> {
     ALL.iter().copied()
+}
+
+/// The deployment tool that manages a live object, if one does.
+pub fn deployer(object: &ObjectMeta) -> Option<Deployer> {
+    all().find_map(|one| one.deployer(object))
 }
 
 /// How to find the objects of this resource, if its controller sets no owner references to it.

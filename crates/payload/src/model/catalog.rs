@@ -90,6 +90,11 @@ impl Catalog {
         self.versions(&kind.group, &kind.kind).first()
     }
 
+    /// The preferred version of every kind.
+    pub fn kinds(&self) -> impl Iterator<Item = &Kind> {
+        self.kinds.values().filter_map(|versions| versions.first())
+    }
+
     /// Every `apiVersion` that serves a kind of this name, whatever its group: for a hint.
     pub fn api_versions_of(&self, kind: &str) -> Vec<String> {
         let named = self.kinds.iter().filter(|(key, _)| key.kind == kind);

@@ -2,7 +2,7 @@
 
 pub(crate) mod adapt;
 pub(crate) mod creators;
-mod exported;
+pub(crate) mod exported;
 pub(crate) mod in_flight;
 pub(crate) mod object;
 pub(crate) mod outline;

@@ -109,7 +109,7 @@ fn classes(id: &ObjectId, spec: &Value) -> Vec<ObjectId> {
 }
 
 /// What the kubelet waits for before it starts a pod.
-fn named_by_pod(spec: &Value, namespace: &str) -> Vec<ObjectId> {
+pub(crate) fn named_by_pod(spec: &Value, namespace: &str) -> Vec<ObjectId> {
     let mut named = Vec::new();
     let mut name = |kind: &str, reference: &Value, key: &str| {
         let wanted = reference["optional"] != true;

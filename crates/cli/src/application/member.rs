@@ -1,0 +1,297 @@
+//! The MultiCluster of an application in one cluster: editing it, and waiting for what its daemon makes of that.
+
+use std::time::Duration;
+
+use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
+use flagship_payload::{GroupKind, Owner, Readiness, assess, deployer};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::objects::{listed, metadata};
+use crate::cluster::Cluster;
+use crate::exit::{Exit, Stop};
+use crate::install::objects::{Named, kind, multiclusters};
+use crate::operator::scene::Scene;
+use crate::style::printable;
+use crate::writer::{Polled, WriterArgs, read};
+
+/// Annotation: `protect` has not finished. Until then the founder may take over objects, and the others may not lead.
+pub(crate) const ADOPTING_ANNOTATION: &str = "kube-vip.io/adopting";
+/// Annotation: the objects that the application needs and `protect` has kept out of its payload.
+pub(crate) const LEFT_OUT_ANNOTATION: &str = "kube-vip.io/left-out";
+/// Annotation: the objects that `payload apply` has changed here, and not yet in all other members.
+pub(crate) const UNRELEASED_ANNOTATION: &str = "kube-vip.io/unreleased";
+
+/// A failure that lasts this long is final. A new permission or Secret takes the daemon a few seconds to notice.
+const FINAL_AFTER: Duration = Duration::from_secs(15);
+
+#[derive(Clone)]
+pub(crate) struct Member {
+    pub(crate) cluster: Cluster,
+    /// Its name in the fleet.
+    pub(crate) name: String,
+    pub(crate) owner: Owner,
+}
+
+/// A member's MultiCluster at one moment.
+pub(crate) struct State {
+    pub(crate) json: Value,
+    pub(crate) object: MultiCluster,
+    pub(crate) status: MultiClusterStatus,
+}
+
+impl State {
+    /// Whether the status is about the present spec.
+    pub(crate) fn is_current(&self) -> bool {
+        self.status.observed_generation >= self.object.metadata.generation
+    }
+
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.object.metadata.deletion_timestamp.is_some()
+    }
+
+    pub(crate) fn has(&self, annotation: &str) -> bool {
+        self.json["metadata"]["annotations"][annotation].is_string()
+    }
+
+    /// The reason, if the condition is true of the present spec.
+    pub(crate) fn holds(&self, which: ConditionType) -> Option<&str> {
+        let condition = conditions::get(&self.status.conditions, which)?;
+        let is_current =
+            self.is_current() && condition.observed_generation >= self.object.metadata.generation;
+        (condition.status == "True" && is_current).then_some(&condition.reason)
+    }
+
+    /// What it says of a condition that is waited for.
+    pub(crate) fn why_not(&self, which: ConditionType) -> String {
+        let condition = conditions::get(&self.status.conditions, which).filter(|_| self.is_current());
+        condition
+            .map_or("its daemon has not processed the MultiCluster yet".into(), |one| one.message.clone())
+    }
+
+    /// The names of the members that could run the payload.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = &str> {
+        let rows = self
+            .status
+            .members
+            .iter()
+            .filter(|row| row.state != "Left" && row.role.as_deref() != Some("Witness"));
+        rows.map(|row| row.name.as_str())
+    }
+
+    /// The MultiCluster as a manifest, with this merge patch of its spec.
+    pub(crate) fn manifest(&self, spec: &Value) -> Value {
+        let id = super::objects::id_of(&self.json, "");
+        let mut manifest = flagship_payload::export(&id, &self.json);
+        manifest["metadata"]["namespace"] = id.namespace.into();
+        manifest["metadata"].as_object_mut().map(|metadata| metadata.remove("finalizers"));
+        if let Some(annotations) = manifest["metadata"].get_mut("annotations").and_then(Value::as_object_mut)
+        {
+            // The daemon's own notes, and commands that it would carry out again.
+            let kept = [
+                ADOPTING_ANNOTATION,
+                LEFT_OUT_ANNOTATION,
+                flagship_k8s_api::PRIORITY_ANNOTATION,
+                flagship_k8s_api::FAILBACK_JOB_WAIT_ANNOTATION,
+            ];
+            annotations.retain(|key, _| !key.starts_with("kube-vip.io/") || kept.contains(&key.as_str()));
+        }
+        merge(&mut manifest["spec"], spec);
+        manifest
+    }
+}
+
+/// Applies a JSON merge patch.
+pub(crate) fn merge(target: &mut Value, patch: &Value) {
+    let Some(fields) = patch.as_object() else { return target.clone_from(patch) };
+    if !target.is_object() {
+        *target = json!({});
+    }
+    for (key, value) in fields {
+        match value.is_null() {
+            true => drop(target.as_object_mut().map(|target| target.remove(key))),
+            false => merge(&mut target[key], value),
+        }
+    }
+}
+
+impl Member {
+    /// The members of a fleet that are in the clusters given.
+    pub(crate) fn all(scene: &Scene) -> Vec<Self> {
+        // A second object that was refused the callsign is no member.
+        let members = scene
+            .found
+            .iter()
+            .filter(|one| scene.find(&one.name).is_some_and(|first| std::ptr::eq(first, *one)));
+        let member = |one: &crate::operator::scene::Found| Self {
+            cluster: one.cluster.clone(),
+            name: one.name.clone(),
+            owner: Owner { namespace: one.namespace.clone(), name: one.object.clone() },
+        };
+        members.map(member).collect()
+    }
+
+    pub(crate) fn context(&self) -> &str {
+        &self.cluster.context
+    }
+
+    pub(crate) fn named(&self) -> Named {
+        Named::new(multiclusters(), &self.owner.namespace, &self.owner.name)
+    }
+
+    /// `None` if there is no such MultiCluster.
+    pub(crate) async fn read(&self) -> Result<Option<State>, Stop> {
+        let Some(json) = read(&self.cluster, &self.named()).await? else { return Ok(None) };
+        let object: MultiCluster = serde_json::from_value(json.clone()).map_err(|error| {
+            Stop::failure(printable(&format!("{}: cannot read {}: {error}", self.context(), self.named())))
+        })?;
+        Ok(Some(State { json, status: object.status.clone().unwrap_or_default(), object }))
+    }
+
+    pub(crate) async fn state(&self) -> Result<State, Stop> {
+        let gone = || {
+            Stop::new(Exit::NotFound, format!("{}: {} was deleted meanwhile", self.context(), self.named()))
+        };
+        self.read().await?.ok_or_else(gone)
+    }
+
+    /// Applies a merge patch, and reports it unless it changes nothing. `change` continues a sentence about the object.
+    pub(crate) async fn update(&self, writer: &WriterArgs, patch: &Value, change: &str) -> Result<(), Stop> {
+        let if_needed = |live: &Value| {
+            let mut patched = live.clone();
+            merge(&mut patched, patch);
+            Ok((without_empty(&patched) != without_empty(live)).then(|| patch.clone()))
+        };
+        match writer.edit(&self.cluster, &self.named(), if_needed).await? {
+            Some(_) => writer.changed(self.context(), &format!("{} {change}", self.named())),
+            None => Ok(()),
+        }
+    }
+
+    /// An edit of a MultiCluster that comes from Git would be reverted.
+    pub(crate) fn refuse_if_managed(&self, state: &State, writer: &WriterArgs) -> Result<(), Stop> {
+        match deployer(&metadata(&state.json)).filter(|_| writer.export.is_none()) {
+            None => Ok(()),
+            Some(tool) => Err(Stop::failure(printable(&format!(
+                "{}: {} manages {} and would undo the change: add --export DIR and commit the files",
+                self.context(),
+                tool.name,
+                self.named()
+            )))),
+        }
+    }
+
+    /// Waits until this leader's payload has been ready for `stable`.
+    pub(crate) async fn wait_until_serving(
+        &self,
+        writer: &WriterArgs,
+        what: &str,
+        stable: Duration,
+    ) -> Result<(), Stop> {
+        let (mut ready_since, mut failing_since, mut has_led) = (None, None, false);
+        let poll = async || {
+            let state = self.state().await?;
+            if let Some(leader) =
+                state.status.leader.as_ref().filter(|leader| **leader != self.name && has_led)
+            {
+                return Err(Stop::failure(format!(
+                    "{}: {leader} became the leader meanwhile",
+                    self.context()
+                )));
+            }
+            has_led |= state.status.leading;
+            let readiness = self.readiness(&state).await?;
+            if !matches!(readiness, Readiness::Ready) {
+                ready_since = None;
+            }
+            if !matches!(readiness, Readiness::Failed(_)) {
+                failing_since = None;
+            }
+            match readiness {
+                Readiness::Ready if ready_since.get_or_insert_with(Instant::now).elapsed() >= stable => {
+                    Ok(Ok(()))
+                }
+                Readiness::Ready => Ok(Err(format!(
+                    "it is ready, and has to stay so for {}",
+                    flagship_types::format_duration(stable)
+                ))),
+                Readiness::Failed(why) => self.unless_final(&mut failing_since, why),
+                Readiness::InProgress(why) => Ok(Err(why)),
+            }
+        };
+        writer.wait(self.context(), what, poll).await
+    }
+
+    async fn readiness(&self, state: &State) -> Result<Readiness, Stop> {
+        if state.holds(ConditionType::Stalled).is_some() {
+            return Ok(Readiness::Failed(state.why_not(ConditionType::Stalled)));
+        }
+        if state.holds(ConditionType::PayloadApplied).is_none() {
+            return Ok(Readiness::InProgress(state.why_not(ConditionType::Ready)));
+        }
+        let is_ready = state.holds(ConditionType::Ready) == Some("Leading");
+        // The status may lag, and does not tell a slow rollout from one that has given up.
+        let workloads = state.status.inventory.iter().filter(|entry| entry.group == "apps");
+        for entry in workloads.filter(|_| state.object.spec.apply.kube_config.is_none()) {
+            let name = Named::new(
+                kind(&format!("apps/{}", entry.version), &entry.kind),
+                &entry.namespace,
+                &entry.name,
+            );
+            let Some(live) = read(&self.cluster, &name).await? else { continue };
+            let idle = live["spec"]["paused"] == true;
+            match assess(&GroupKind { group: entry.group.clone(), kind: entry.kind.clone() }, &live) {
+                Readiness::Failed(why) => return Ok(Readiness::Failed(format!("{name}: {why}"))),
+                Readiness::InProgress(why) if is_ready && !idle => {
+                    return Ok(Readiness::InProgress(format!("{name}: {why}")));
+                }
+                Readiness::InProgress(_) | Readiness::Ready => {}
+            }
+        }
+        Ok(if is_ready {
+            Readiness::Ready
+        } else {
+            Readiness::InProgress(state.why_not(ConditionType::Ready))
+        })
+    }
+
+    /// Waits until this standby has checked its payload and found that it could run it.
+    pub(crate) async fn wait_until_standing_by(&self, writer: &WriterArgs) -> Result<(), Stop> {
+        let mut failing_since = None;
+        let poll = async || {
+            let state = self.state().await?;
+            if state.holds(ConditionType::Stalled).is_some() {
+                return self.unless_final(&mut failing_since, state.why_not(ConditionType::Stalled));
+            }
+            failing_since = None;
+            Ok(state.holds(ConditionType::Ready).map(drop).ok_or_else(|| state.why_not(ConditionType::Ready)))
+        };
+        writer.wait(self.context(), "the standby to be ready", poll).await
+    }
+
+    fn unless_final(&self, since: &mut Option<Instant>, why: String) -> Polled<()> {
+        match since.get_or_insert_with(Instant::now).elapsed() >= FINAL_AFTER {
+            true => Err(Stop::failure(printable(&format!("{}: {why}", self.context())))),
+            false => Ok(Err(why)),
+        }
+    }
+}
+
+/// A patch that removes a field from a map that is not there leaves an empty map, which means the same.
+fn without_empty(value: &Value) -> Value {
+    let Some(fields) = value.as_object() else { return value.clone() };
+    let fields = fields.iter().map(|(key, field)| (key.clone(), without_empty(field)));
+    fields.filter(|(_, field)| *field != json!({})).collect()
+}
+
+/// The members that these know of, and that are in none of the clusters given.
+pub(crate) fn unlisted<'a>(
+    members: &[Member],
+    states: impl IntoIterator<Item = &'a State>,
+) -> Option<String> {
+    let mut names: Vec<&str> = states.into_iter().flat_map(State::peers).collect();
+    names.retain(|name| members.iter().all(|member| member.name != *name));
+    names.sort_unstable();
+    names.dedup();
+    (!names.is_empty()).then(|| listed(names))
+}
