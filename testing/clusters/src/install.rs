@@ -117,7 +117,7 @@ pub(crate) async fn wait_established(client: &Client, name: &str) -> Result<()> 
     .await
 }
 
-async fn request_token(client: &Client, namespace: &str, name: &str) -> Result<String> {
+pub(crate) async fn request_token(client: &Client, namespace: &str, name: &str) -> Result<String> {
     let api: Api<ServiceAccount> = Api::namespaced(client.clone(), namespace);
     let request = TokenRequest {
         spec: Some(TokenRequestSpec {

@@ -16,6 +16,7 @@ mod install;
 pub mod isolate;
 pub mod kind;
 pub mod kubeconfig;
+pub mod kubelet;
 pub mod measure;
 mod member;
 pub mod network;

@@ -60,6 +60,14 @@ pub fn certificates_in(state_dir: &Path) -> PathBuf {
     state_dir.join(DIR).join(CERTIFICATES)
 }
 
+/// The configuration of a cluster with one node, for `kind create cluster` on this machine.
+///
+/// # Errors
+/// If there is no Docker engine.
+pub async fn single_node_config() -> Result<String> {
+    Ok(manifests::cluster_config(engine::has_cgroup_v1().await?, 1))
+}
+
 /// All kind clusters of one state directory.
 #[derive(Debug)]
 pub(crate) struct Kind {

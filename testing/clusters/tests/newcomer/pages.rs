@@ -1,6 +1,7 @@
 //! Pastes all commands of a page at once into one shell, which ends at the first that fails.
 
 use std::fs::{self, File};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -8,10 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clusters::assets::{self, Assets};
+use clusters::cluster::Options;
 use clusters::daemon::Flagship;
-use clusters::fleet::{Fleet, two_members};
 use clusters::harness::Harness;
 use clusters::isolate;
+use clusters::kubelet::with_kubelets;
 use clusters::network::Mode;
 use clusters::readiness::until;
 use clusters::scratch::Scratch;
@@ -27,6 +29,25 @@ const STAND_INS: [(&str, &str); 4] = [
     ("cargo run --bin clusters -- demo", r#""$CLUSTERS" demo"#),
     ("cargo test --workspace", "true"),
 ];
+/// The application that the README protects.
+const BEFORE_THE_README: &str = "```console
+east='kubectl --context east -n shop' west='kubectl --context west -n shop'
+$east create namespace shop
+$east create secret generic shop --from-literal password=hunter2
+$east create deployment shop --image shop:1 --replicas 2
+$east set env deployment shop --from secret/shop
+$east expose deployment shop --port 80
+$east rollout status deployment shop
+facts() { $east get replicasets -o jsonpath='{..uid} {..generation}'; $east get deploy,svc,secret shop -o jsonpath='{..uid}'; }
+before=$(facts)
+```";
+/// It has not restarted, is nowhere else, and stays when its protection ends.
+const AFTER_THE_README: &str = "```console
+test $($east get mc shop -o yaml | grep -c -e hunter2 -e aHVudGVyMg) = 0
+flagship unprotect shop -n shop
+test -z \"$($east get mc -o name; $west get mc,deployments,secrets -o name)\"
+test \"$before\" = \"$(facts)\"
+```";
 /// A page takes a minute; one that takes this long hangs.
 const PATIENCE: Duration = Duration::from_secs(600);
 /// For what follows within a moment.
@@ -36,15 +57,18 @@ const SOON: Duration = Duration::from_secs(30);
 fn the_readme_can_be_pasted() {
     assets::kubectl().unwrap();
     isolate::test("the_readme_can_be_pasted", async || {
-        // The reader's two clusters. They have no kubelet, so daemons beside them play the pods.
+        // The reader's two clusters, with an application and nothing of Flagship.
         let (dir, home) = (Scratch::create()?, Scratch::create()?);
-        let harness = Harness::open(dir.path(), Mode::Namespaces)?;
-        let fleet = Fleet::start(&harness, &Flagship::find()?, two_members()?).await?;
+        let (harness, mut clusters) = (Harness::open(dir.path(), Mode::Namespaces)?, Vec::new());
+        for (name, host) in [("east", 100), ("west", 200)] {
+            let options = Options::new(name, Ipv4Addr::new(172, 18, 100, host));
+            clusters.push(harness.start(Options { deploy: dir.path().join("nothing"), ..options }).await?);
+        }
         fs::create_dir(home.path().join(".kube"))?;
         fs::copy(harness.kubeconfig(), home.path().join(".kube/config"))?;
-        paste(&page("README.md")?, home.path()).await?;
-        fleet.member("sheffield")?.wait_leading(SOON).await?;
-        fleet.member("newyork")?.wait_gone(SOON).await.map(drop)
+        let page = [BEFORE_THE_README, &page("README.md")?, AFTER_THE_README].concat();
+        with_kubelets(&clusters, &Flagship::find()?, async { paste(&page, home.path()).await.map(drop) })
+            .await
     });
 }
 

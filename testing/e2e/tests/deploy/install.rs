@@ -16,13 +16,13 @@ fn the_manual_leads_from_nothing_to_a_failover_and_back_to_nothing() {
             let before = shell.run(INVENTORY).await?;
             let mut script =
                 String::from("EAST=newyork WEST=sheffield IMAGE=example.com/f:1 SERVICE=LoadBalancer\n");
-            for step in 3..=9 {
+            for step in 3..=6 {
                 script += &manual("install.md", &format!("{step}. "))?;
             }
             with_kubelets(shell, async {
-                let spread =
-                    ["newyork: 2 replicas ready on 2 nodes", "sheffield: 2 replicas ready on 1 node"];
-                eprintln!("{}", shell.says(&script, &spread).await?);
+                let words =
+                    ["newyork reaches sheffield", "sheffield reaches newyork", "Protected", "(Switchover)"];
+                eprintln!("{}", shell.says(&script, &words).await?);
                 Ok(())
             })
             .await?;
@@ -58,13 +58,13 @@ fn it_goes_over_the_plain_manifests_and_lives_through_drains() {
             shell.run(hint.unwrap_or("false")).await?;
             shell.says(ROLLED_OUT, &["2 replicas ready on 2 nodes"]).await?;
 
-            // As on kind.
-            let node_port = r#"kubectl patch node newyork-node-1 --subresource status --type merge \
-                  --patch '{"status":{"addresses":[{"type":"InternalIP","address":"192.0.2.7"}]}}'
-                EAST=newyork WEST=newyork IMAGE=flagship:1 SERVICE=NodePort
-                "#;
-            let steps = [node_port, &manual("install.md", "5. ")?, &manual("install.md", "6. ")?].concat();
-            shell.says(&steps, &["on 2 nodes", "on every node", "192.0.2.7:3"]).await.map(drop)
+            let variables = "EAST=newyork WEST=newyork IMAGE=flagship:1 SERVICE=NodePort\n";
+            let steps = [
+                variables,
+                &manual("install.md", "Without connect")?,
+                &manual("install.md", "Member certificates")?,
+            ];
+            shell.says(&steps.concat(), &["on 2 nodes", "of every node"]).await.map(drop)
         })
         .await
     });

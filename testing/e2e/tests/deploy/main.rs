@@ -6,4 +6,5 @@ mod install;
 mod kubelet;
 mod leave;
 mod migrate;
+mod protect;
 mod shell;

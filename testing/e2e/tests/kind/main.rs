@@ -9,6 +9,7 @@
 //! removes them; with `KIND_KEEP=1` they stay, and the next run uses them. `KIND_FAULTS=cut,paused` runs only the faults
 //! whose name contains one of these words. It needs root for the cuts, and the image `$KIND_WEB_IMAGE` for the payload.
 
+mod adoption;
 mod fault;
 mod lab;
 mod placement;
@@ -50,6 +51,11 @@ fn traffic_follows_the_lead() {
 #[test]
 fn soak_benign_disturbances_cost_no_pod() {
     alone(soak::run());
+}
+
+#[test]
+fn adoption_restarts_no_pod_and_survives_interruptions() {
+    alone(adoption::run());
 }
 
 fn alone(series: impl Future<Output = Result<()>>) {
