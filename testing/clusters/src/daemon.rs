@@ -260,10 +260,12 @@ impl Daemon {
     ) -> Result<Self> {
         let listening = Listening::of(cluster)?;
         let mut argv = vec![flagship.path().display().to_string(), "run".to_owned()];
+        let leases =
+            options.env.get("FLAGSHIP_LEASE_NAMESPACE").map_or(cluster.lease_namespace(), String::as_str);
         argv.extend([
             format!("--kubeconfig={}", cluster.daemon_kubeconfig().display()),
             format!("--tls-dir={}", options.tls_dir.display()),
-            format!("--lease-namespace={}", cluster.lease_namespace()),
+            format!("--lease-namespace={leases}"),
             format!("--log-level={}", options.log_level),
         ]);
         argv.extend(listening.flags());

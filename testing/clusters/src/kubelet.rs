@@ -74,6 +74,7 @@ async fn play(cluster: &Cluster, flagship: &Flagship, running: &mut Running) -> 
             log_in(cluster, &client, &pod).await?;
             let mut options = Options::new(&tls);
             options.env.extend(env.clone());
+            options.env.insert("FLAGSHIP_LEASE_NAMESPACE".into(), SYSTEM.into());
             *running = Some((Daemon::start(cluster, flagship, options).await?, env));
         }
         tokio::time::sleep(POLL).await;
