@@ -15,7 +15,7 @@ use crate::operator::scene::Scene;
 use crate::style::printable;
 use crate::writer::{Polled, WriterArgs, read};
 
-/// Annotation: `protect` has not finished. Until then the founder may take over objects, and the others may not lead.
+/// Annotation: `protect` has not finished. Until then only the founder may lead.
 pub(crate) const ADOPTING_ANNOTATION: &str = "kube-vip.io/adopting";
 /// Annotation: the objects that the application needs and `protect` has kept out of its payload.
 pub(crate) const LEFT_OUT_ANNOTATION: &str = "kube-vip.io/left-out";

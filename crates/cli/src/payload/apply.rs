@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use flagship_k8s_api::MULTICLUSTER_LABEL;
 use flagship_payload::{ObjectId, parse};
 use serde_json::{Value, json};
 
@@ -11,14 +12,14 @@ use super::args::{ApplyArgs, InputArgs};
 use super::text::text;
 use super::{diff, files};
 use crate::application::member::{LEFT_OUT_ANNOTATION, Member, State, UNRELEASED_ANNOTATION, unlisted};
-use crate::application::objects::{catalog, id_of, ids_in_annotation, ids_to_annotation, listed};
+use crate::application::objects::{catalog, id_of, ids_in_annotation, ids_to_annotation, listed, locate};
 use crate::application::permissions;
 use crate::application::release::{Release, remove_unused};
 use crate::exit::{Exit, Stop};
 use crate::operator::scene::Scene;
 use crate::out::print;
 use crate::style::{Style, printable};
-use crate::writer::{WriterArgs, say};
+use crate::writer::{WriterArgs, read, say};
 
 /// A member, with the payload that it has and the one that it is to get.
 struct Update {
@@ -187,6 +188,9 @@ impl<'a> Rollout<'a> {
 
     /// Prints the leader's diff, and fails if any cluster would refuse its new payload.
     async fn check(&self) -> Result<(), Stop> {
+        for update in self.standbys.iter().chain([&self.leader]).filter(|_| !self.args.take_over) {
+            update.refuse_takeovers().await?;
+        }
         let changes = self.leader.dry_run().await?;
         print(&text(&changes, Style::detect())?)?;
         if changes.changes.is_empty() {
@@ -284,6 +288,28 @@ impl<'a> Rollout<'a> {
 }
 
 impl Update {
+    /// With `spec.apply.force` the daemon would adopt an object of the same name, and delete it in the next move.
+    async fn refuse_takeovers(&self) -> Result<(), Stop> {
+        let Member { cluster, owner, .. } = &self.member;
+        let apply = &self.state.object.spec.apply;
+        let added: Vec<_> = self.new.ids().filter(|id| self.old.get(id).is_none()).collect();
+        if !apply.force || apply.kube_config.is_some() || added.is_empty() {
+            return Ok(());
+        }
+        let catalog = catalog(cluster).await?;
+        for name in added.into_iter().filter_map(|id| locate(&catalog, id)) {
+            let live = read(cluster, &name).await?;
+            if live.is_some_and(|live| live["metadata"]["labels"][MULTICLUSTER_LABEL] != *owner.label()) {
+                return Err(Stop::failure(format!(
+                    "{}: {name} already exists outside the payload, and would be deleted when the application moves: if \
+                     nothing else uses it, add --take-over",
+                    cluster.context
+                )));
+            }
+        }
+        Ok(())
+    }
+
     async fn dry_run(&self) -> Result<flagship_payload::Changes, Stop> {
         let Member { cluster, owner, .. } = &self.member;
         let changes = diff::of_member(cluster, owner, &self.state.object, self.new.texts()?).await;

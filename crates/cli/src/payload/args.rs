@@ -104,6 +104,9 @@ pub struct ApplyArgs {
     /// Remove the objects that the files lack from the payload. PVCs stay in the clusters
     #[arg(long)]
     pub prune: bool,
+    /// Adopt objects that already exist outside the payload, in a member with spec.apply.force
+    #[arg(long)]
+    pub take_over: bool,
     /// Undo a failed release: give the leader the payload that the standbys have kept
     #[arg(long, conflicts_with_all = ["files", "prune"])]
     pub rollback: bool,

@@ -101,6 +101,7 @@ impl<'a> Protection<'a> {
                 "apply": {"deletionPolicy": "Orphan"},
             },
         });
+        // `force` stays: whoever created the objects still owns fields in them, and would block later releases.
         let role = if at == 0 {
             json!({"ready": true, "apply": {"force": true}})
         } else {
@@ -116,10 +117,9 @@ impl<'a> Protection<'a> {
         manifest
     }
 
-    /// What ends the adoption in one MultiCluster.
-    fn finished(at: usize) -> Value {
-        let spec = if at == 0 { json!({"apply": {"force": null}}) } else { json!({"candidate": null}) };
-        json!({"metadata": {"annotations": {ADOPTING_ANNOTATION: null}}, "spec": spec})
+    /// What ends the adoption in a MultiCluster.
+    fn finished() -> Value {
+        json!({"metadata": {"annotations": {ADOPTING_ANNOTATION: null}}, "spec": {"candidate": null}})
     }
 
     fn copies(&self, at: usize) -> &[Value] {
@@ -161,8 +161,8 @@ impl<'a> Protection<'a> {
         say(&format!("{}: leads, and the application is ready", leader.context()))?;
         for (at, site) in self.sites.iter().enumerate() {
             if site.member.state().await?.has(ADOPTING_ANNOTATION) {
-                let change = if at == 0 { "has finished adopting objects" } else { "may now take over" };
-                site.member.update(writer, &Self::finished(at), change).await?;
+                let change = if at == 0 { "has adopted the application" } else { "may now take over" };
+                site.member.update(writer, &Self::finished(), change).await?;
             }
         }
         let standbys: Vec<&Member> =
@@ -203,7 +203,7 @@ impl<'a> Protection<'a> {
                 .map_or_else(|| self.manifest(at, &payload), |state| state.manifest(&payload));
             merge(&mut member["spec"]["election"], &self.election);
             if is_adopted && site.state.as_ref().is_none_or(|state| state.has(ADOPTING_ANNOTATION)) {
-                merge(&mut member, &Self::finished(at));
+                merge(&mut member, &Self::finished());
             }
             let (binding, role): (Vec<_>, Vec<_>) =
                 self.permissions(site)?.into_iter().partition(|one| one["roleRef"]["name"] == "edit");

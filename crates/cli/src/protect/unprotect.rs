@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use flagship_k8s_api::{
-    APPLIED_ANNOTATION, ConditionType, FIELD_MANAGER, MULTICLUSTER_LABEL, TERM_ANNOTATION,
+    APPLIED_ANNOTATION, ConditionType, FIELD_MANAGER, MULTICLUSTER_LABEL, TERM_ANNOTATION, owner_label,
 };
 use flagship_payload::ObjectId;
 use flagship_types::Callsign;
@@ -21,7 +21,7 @@ use crate::application::objects::{
 use crate::args::ClusterArgs;
 use crate::cluster::{Cluster, connect};
 use crate::exit::{Exit, Stop};
-use crate::install::objects::{Named, RBAC, items, kind};
+use crate::install::objects::{Named, RBAC, items, kind, multiclusters};
 use crate::operator::scene::Scene;
 use crate::writer::{WriterArgs, list, say};
 
@@ -286,8 +286,9 @@ fn moved(member: &Member) -> Stop {
     Stop::failure(format!("{} has become the leader meanwhile: run the same command again", member.name))
 }
 
-/// Removes what supported the MultiClusters, which are gone.
+/// Removes what supported those MultiClusters of the fleet that are gone.
 async fn clean_up(writer: &WriterArgs, clusters: &ClusterArgs, fleet: &Callsign) -> Result<(), Stop> {
+    let short = fleet.as_str().trim_start_matches(Callsign::RELATIVE);
     let kinds =
         [kind("v1", "Secret"), kind(RBAC, "RoleBinding"), kind(RBAC, "Role"), kind("v1", "ConfigMap")];
     for cluster in connect(clusters).await.into_iter().filter_map(|(_, cluster)| cluster.ok()) {
@@ -296,11 +297,17 @@ async fn clean_up(writer: &WriterArgs, clusters: &ClusterArgs, fleet: &Callsign)
             .map(|(namespace, _)| namespace)
             .or(cluster.namespace.as_deref())
             .unwrap_or_default();
+        let members = list(&cluster, &multiclusters(), namespace, "").await?;
+        let members = members.iter().map(Named::of_manifest);
+        let in_use: Vec<String> = members.map(|one| owner_label(&one.namespace, &one.name)).collect();
         for kind in &kinds {
             for object in list(&cluster, kind, namespace, SUPPORTS_LABEL).await? {
                 let (name, of) =
                     (Named::of_manifest(&object), &object["metadata"]["annotations"][FLEET_ANNOTATION]);
-                if *of == fleet.as_str() || *of == format!("{}/{fleet}", name.namespace) {
+                let is_in_use =
+                    in_use.iter().any(|label| object["metadata"]["labels"][SUPPORTS_LABEL] == *label);
+                let is_meant = *of == fleet.as_str() || *of == format!("{}/{short}", name.namespace);
+                if is_meant && !is_in_use {
                     remove_marks(writer, &cluster, &object).await?;
                     writer.delete(&cluster, &name).await?;
                     if name.kind.kind != "ConfigMap" {

@@ -97,6 +97,8 @@ async fn failed_release(shell: &Shell) -> Result<()> {
         shell.run(&format!("{kubectl} get mc web -o jsonpath='{{.spec.payload}}'")).await
     };
     let good = stored(WEST).await?;
+    let neighbour = format!("flagship payload apply {FLEET} -f web.yaml -f blog.yaml");
+    shell.fails(&neighbour, &["Deployment shop/blog already exists outside the payload"]).await?;
     let unschedulable =
         r#"{"spec": {"progressDeadlineSeconds": 1, "template": {"spec": {"nodeSelector": {"no": "node"}}}}}"#;
     let bad = format!(
