@@ -91,6 +91,7 @@ impl State {
             let kept = [
                 ADOPTING_ANNOTATION,
                 LEFT_OUT_ANNOTATION,
+                UNRELEASED_ANNOTATION,
                 flagship_k8s_api::PRIORITY_ANNOTATION,
                 flagship_k8s_api::FAILBACK_JOB_WAIT_ANNOTATION,
             ];

@@ -1,6 +1,6 @@
 //! Installs or updates the daemon or the witness of one cluster.
 
-use flagship_payload::{GroupKind, Readiness, assess};
+use flagship_payload::{GroupKind, Readiness, assess, export};
 use flagship_types::PeerAddress;
 use kube::api::Patch;
 use serde_json::{Value, json};
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::args::ConnectArgs;
 use super::settings::{NAME, PEERS, Setting, WITNESS_ANNOTATION, container};
 use super::site::Site;
+use crate::application::objects::id_of;
 use crate::check::report::Level;
 use crate::exit::{Exit, Stop};
 use crate::install::args::{Installation, ServiceType};
@@ -54,10 +55,21 @@ impl<'a> Installer<'a> {
             // `protect` grants permissions where they are needed.
             namespaces: Vec::new(),
             service_type: args.service_type.or(installed_type).unwrap_or(default.service_type),
-            service_annotations: args.service_annotations.clone(),
+            service_annotations: installed_annotations(site)
+                .into_iter()
+                .chain(args.service_annotations.clone())
+                .collect(),
             ..default
         };
-        let manifests = if site.is_witness { render::witness(&chosen)? } else { render::objects(&chosen)? };
+        let mut manifests =
+            if site.is_witness { render::witness(&chosen)? } else { render::objects(&chosen)? };
+        for deployment in manifests.iter_mut().filter(|one| one["kind"] == "Deployment" && site.is_openshift)
+        {
+            // OpenShift assigns a group from the namespace's range, and refuses any other.
+            deployment["spec"]["template"]["spec"]["securityContext"]
+                .as_object_mut()
+                .map(|all| all.remove("fsGroup"));
+        }
         Ok(Self { site, args, chosen, manifests })
     }
 
@@ -92,6 +104,16 @@ impl<'a> Installer<'a> {
                 "{context}: the installed daemon does not mount a cluster certificate, as earlier releases do not: upgrade it \
                  first, following docs/upgrading.md"
             )));
+        }
+        if self.args.writer.export.is_some() {
+            let rendered = self.manifest("Deployment");
+            return match container(live)["args"] == container(&rendered)["args"] {
+                true => Ok(()),
+                false => Err(Stop::failure(format!(
+                    "{context}: the installed daemon has flags of its own, which exported manifests would lose: add the \
+                     cluster settings to your manifests as in docs/cluster-identities.md"
+                ))),
+            };
         }
         if self.changes_image(live) && !is_installed_by_connect(live) {
             say(&format!(
@@ -130,7 +152,7 @@ impl<'a> Installer<'a> {
             }
             return Ok(());
         };
-        let annotations = &self.chosen.service_annotations;
+        let annotations = &self.args.service_annotations;
         let is_annotated =
             annotations.iter().all(|(key, value)| live["metadata"]["annotations"][key] == *value);
         if self.changes_service_type() || !is_annotated {
@@ -313,6 +335,14 @@ impl<'a> Installer<'a> {
             .or_else(|| running.find_map(verify::trouble))
             .map(Into::into))
     }
+}
+
+/// An export that lacked one might make an internal load balancer public.
+fn installed_annotations(site: &Site) -> Vec<(String, String)> {
+    let exported =
+        site.service.as_ref().map(|service| export(&id_of(service, ""), service)).unwrap_or_default();
+    let all = exported["metadata"]["annotations"].as_object().into_iter().flatten();
+    all.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.into()))).collect()
 }
 
 fn is_installed_by_connect(deployment: &Value) -> bool {

@@ -46,14 +46,17 @@ pub(crate) async fn run(args: &ConnectArgs) -> Result<Exit, Stop> {
     }
     let witness = outside_witness(args, &identities)?;
 
-    for ((site, installer), address) in work() {
+    // The witness first: a later run knows it for the daemons' own by its Deployment.
+    let (witnesses, daemons): (Vec<_>, Vec<_>) = work().partition(|((site, _), _)| site.is_witness);
+    for ((site, installer), address) in witnesses.into_iter().chain(daemons) {
         let name = site.secret_name();
         let settings = SecretSettings { namespace: name.namespace, name: name.name };
         let secret =
             site.secret.is_none().then(|| identities.secret(writer, &site.name, &settings)).transpose()?;
         if let Some(dir) = &writer.export {
-            let manifests = [installer.manifests(address, &peers), Vec::from_iter(secret)].concat();
-            writer.export(dir, site.name.as_str(), "flagship", &manifests)?;
+            writer.export(dir, site.name.as_str(), "flagship", &installer.manifests(address, &peers))?;
+            // In the file that `pki renew --export` replaces.
+            writer.export(dir, site.name.as_str(), &settings.name, secret.as_slice())?;
             continue;
         }
         if let Some(secret) = secret {

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::args::ConnectArgs;
 use super::settings::{self, ADDRESS, Setting, WITNESS, WITNESS_ADDRESS};
+use crate::application::objects::catalog;
 use crate::args::ClusterArgs;
 use crate::cluster::Cluster;
 use crate::exit::{Exit, Stop};
@@ -20,6 +21,7 @@ pub(super) struct Site {
     pub(super) cluster: Cluster,
     pub(super) name: MemberName,
     pub(super) is_witness: bool,
+    pub(super) is_openshift: bool,
     pub(super) deployment: Option<Value>,
     pub(super) service: Option<Value>,
     pub(super) secret: Option<Value>,
@@ -77,7 +79,10 @@ impl Site {
         let name = MemberName::new(&name).map_err(|error| {
             Stop::new(Exit::Usage, format!("context {context} needs a name, as in NAME={context}: {error}"))
         })?;
-        let mut site = Self { cluster, name, is_witness, deployment: None, service: None, secret: None };
+        let is_openshift =
+            catalog(&cluster).await?.kinds().any(|one| one.resource.group == "security.openshift.io");
+        let mut site =
+            Self { cluster, name, is_witness, is_openshift, deployment: None, service: None, secret: None };
         site.deployment = read(&site.cluster, &site.deployment_name()).await?;
         site.service = read(&site.cluster, &site.service_name()).await?;
         site.secret = read(&site.cluster, &site.secret_name()).await?;

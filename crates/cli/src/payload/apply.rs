@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use super::args::{ApplyArgs, InputArgs};
 use super::text::text;
 use super::{diff, files};
-use crate::application::member::{LEFT_OUT_ANNOTATION, Member, State, UNRELEASED_ANNOTATION, unlisted};
+use crate::application::member::{
+    LEFT_OUT_ANNOTATION, Member, State, UNRELEASED_ANNOTATION, merge, unlisted,
+};
 use crate::application::objects::{catalog, id_of, ids_in_annotation, ids_to_annotation, listed, locate};
 use crate::application::permissions;
 use crate::application::release::{Release, remove_unused};
@@ -154,6 +156,14 @@ impl<'a> Rollout<'a> {
         if self.args.prune {
             old.ids().filter(|id| !given.contains(id)).for_each(|id| new.set(id, None));
         }
+        let unfinished = self.standbys.iter().find(|one| one.state.has(UNRELEASED_ANNOTATION));
+        if let Some(other) = unfinished.filter(|_| old != new && !state.has(UNRELEASED_ANNOTATION)) {
+            return Err(Stop::failure(self.scene.hints.complete(&format!(
+                "{} still has an unfinished release from when it led, so only the leader has the last good one. First give \
+                 that to all members: flagship payload apply --rollback",
+                other.member.name
+            ))));
+        }
         self.released.extend(given.into_iter().chain(old.changed(new)));
         self.follow_the_leader();
         Ok(())
@@ -164,7 +174,9 @@ impl<'a> Rollout<'a> {
         // After a failover it is the leader that has the last good release.
         if leader.state.has(UNRELEASED_ANNOTATION) {
             let differs = |one: &&Update| released.iter().any(|id| one.old.get(id) != leader.old.get(id));
-            let good = self.standbys.iter().find(|one| differs(one) && !one.state.has(UNRELEASED_ANNOTATION));
+            let finished = || self.standbys.iter().filter(|one| !one.state.has(UNRELEASED_ANNOTATION));
+            // None differs once an interrupted rollback has reached the leader.
+            let good = finished().find(differs).or(finished().next());
             let good = good.ok_or_else(|| {
                 Stop::failure(
                     "no reachable standby has an earlier release: apply the earlier manifests instead",
@@ -253,7 +265,8 @@ impl<'a> Rollout<'a> {
     }
 
     fn failed(&self, stop: &Stop) -> Stop {
-        let standbys = listed(self.standbys.iter().map(|one| &one.member.name));
+        let finished = self.standbys.iter().filter(|one| !one.state.has(UNRELEASED_ANNOTATION));
+        let standbys = listed(finished.map(|one| &one.member.name));
         let kept = if standbys.is_empty() {
             String::new()
         } else {
@@ -273,17 +286,17 @@ impl<'a> Rollout<'a> {
     /// Two commits: the standbys' files are written once the leader has the release and it has succeeded.
     async fn export(&self, dir: &Path) -> Result<(), Stop> {
         let (writer, fleet, leader) = (&self.args.writer, &self.scene.view.callsign, &self.leader);
-        leader.export(writer, dir, fleet).await?;
         if leader.old != leader.new {
+            leader.export(writer, dir, fleet, &ids_to_annotation(&self.released)).await?;
             return say(
                 "Apply the leader's files, then export again: the standbys' files are written once the rollout has succeeded.",
             );
         }
         leader.member.wait_until_serving(writer, "the rollout", self.args.min_ready).await?;
-        for standby in &self.standbys {
-            standby.export(writer, dir, fleet).await?;
+        for update in self.standbys.iter().chain([leader]) {
+            update.export(writer, dir, fleet, &Value::Null).await?;
         }
-        say("The rollout has succeeded. Apply the standbys' files.")
+        say("The rollout has succeeded. Apply these files, which bring the release to the standbys.")
     }
 }
 
@@ -382,7 +395,13 @@ impl Update {
         )
     }
 
-    async fn export(&self, writer: &WriterArgs, dir: &Path, fleet: &str) -> Result<(), Stop> {
+    async fn export(
+        &self,
+        writer: &WriterArgs,
+        dir: &Path,
+        fleet: &str,
+        unreleased: &Value,
+    ) -> Result<(), Stop> {
         let Member { name, owner, cluster } = &self.member;
         let (payload, secret) = self.new.exported(owner, fleet)?;
         let file = format!("{}.{}", owner.namespace, owner.name);
@@ -390,11 +409,8 @@ impl Update {
         let mut role = permissions::manifests(&*catalog(cluster).await?, owner, fleet, ids)?;
         role.retain(|one| one["roleRef"]["name"] != "edit");
         writer.export(dir, name, &format!("{file}.rbac"), &role)?;
-        writer.export(
-            dir,
-            name,
-            &file,
-            &Vec::from_iter([self.state.manifest(&payload)].into_iter().chain(secret)),
-        )
+        let mut member = self.state.manifest(&payload);
+        merge(&mut member["metadata"], &json!({"annotations": {UNRELEASED_ANNOTATION: unreleased}}));
+        writer.export(dir, name, &file, &Vec::from_iter([member].into_iter().chain(secret)))
     }
 }

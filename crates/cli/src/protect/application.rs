@@ -4,16 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::owner_label;
-use flagship_payload::{ObjectId, export};
+use flagship_payload::ObjectId;
 use serde_json::{Value, json};
 
 use super::args::ProtectArgs;
 use super::namespace::Objects;
 use super::roots::Roots;
-use super::selection::{Facts, Selection, is_selectable, is_supporting, maintainer};
+use super::selection::{
+    Facts, Selection, is_default_account, is_selectable, is_supporting, maintainer, unmarked,
+};
 use super::site::Site;
 use crate::application::member::{LEFT_OUT_ANNOTATION, State};
-use crate::application::objects::{ids_in_annotation, listed};
+use crate::application::objects::{controller, ids_in_annotation, listed};
 use crate::application::release::Release;
 use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, items, kind, multiclusters};
@@ -43,7 +45,7 @@ impl Application {
         for standby in standbys {
             copies.push(match standby.state {
                 Some(_) => Vec::new(),
-                None => missing(from, standby, &release, &mut selection).await?,
+                None => missing(args, from, standby, &release, &mut selection).await?,
             });
         }
         refuse(&selection.errors)?;
@@ -165,6 +167,7 @@ async fn selected(
 
 /// What a new standby lacks, and can be copied to it once.
 async fn missing(
+    args: &ProtectArgs,
     from: &Site,
     standby: &Site,
     release: &Release,
@@ -189,8 +192,20 @@ async fn missing(
         }
     }
     for id in selection.left_out.keys() {
-        let (None, Some(object)) = (there.get(id).await?, from.namespace().get(id).await?) else { continue };
-        match maintainer(&object) {
+        let Some(object) = from.namespace().get(id).await? else { continue };
+        // The standby's default account gets the pull secrets of this one.
+        if there.get(id).await?.is_some() && !is_default_account(id) {
+            continue;
+        }
+        let is_released = |tool: &String| {
+            args.take_over
+                && controller(&object).is_none()
+                && (from.state.is_some() || selection.former_tools.contains(tool))
+        };
+        match maintainer(&object).filter(|tool| !is_released(tool)) {
+            _ if !is_supporting(id) => {
+                selection.warnings.push(format!("{name} lacks {id}: create one there"))
+            }
             // A copy would go stale without anybody noticing.
             Some(maintainer) => {
                 let text = format!(
@@ -204,7 +219,7 @@ async fn missing(
                 }
             }
             None => {
-                let mut copy = export(id, &object);
+                let mut copy = unmarked(id, &object);
                 copy["metadata"]["namespace"] = id.namespace.clone().into();
                 copies.push(copy);
             }

@@ -19,13 +19,17 @@ use flagship_k8s_api::ConditionType;
 use flagship_payload::Owner;
 use serde_json::{Value, json};
 
-use crate::application::member::{ADOPTING_ANNOTATION, LEFT_OUT_ANNOTATION, Member, merge, unlisted};
+use crate::application::member::{
+    ADOPTING_ANNOTATION, LEFT_OUT_ANNOTATION, Member, UNRELEASED_ANNOTATION, merge, unlisted,
+};
 use crate::application::objects::{catalog, ids_to_annotation, listed};
 use crate::application::permissions;
+use crate::application::release::Release;
+use crate::cluster::Cluster;
 use crate::connect::settings::WITNESS;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
-use crate::install::objects::multiclusters;
+use crate::install::objects::{Named, items, multiclusters};
 use crate::install::reach_one;
 use crate::writer::{WriterArgs, say};
 use application::Application;
@@ -49,7 +53,7 @@ struct Protection<'a> {
 pub(crate) async fn run(args: &ProtectArgs) -> Result<Exit, Stop> {
     let protection = Protection::plan(args).await?;
     match &args.writer.export {
-        Some(dir) => protection.export(dir)?,
+        Some(dir) => protection.export(dir).await?,
         None => protection.apply().await?,
     }
     Ok(Exit::Success)
@@ -138,6 +142,7 @@ impl<'a> Protection<'a> {
             let Member { cluster, owner, .. } = &site.member;
             for copy in self.copies(at) {
                 writer.create(cluster, copy).await?;
+                add_pull_secrets(writer, cluster, copy).await?;
             }
             if self.copies(at).iter().any(|copy| copy["kind"] == "Namespace") {
                 site.try_payload(release, false).await?;
@@ -189,14 +194,18 @@ impl<'a> Protection<'a> {
     }
 
     /// Two commits: the second, which lets the standbys lead, is written once the founder has adopted the application.
-    fn export(&self, dir: &Path) -> Result<(), Stop> {
+    async fn export(&self, dir: &Path) -> Result<(), Stop> {
         let applied = |site: &Site| {
             site.state.as_ref().is_some_and(|state| state.holds(ConditionType::Ready) == Some("Leading"))
         };
         let is_adopted = self.sites.iter().any(applied);
         for (at, site) in self.sites.iter().enumerate() {
-            let Member { name, owner, .. } = &site.member;
-            let (payload, secret) = self.application.release.exported(owner, &self.fleet)?;
+            let Member { name, owner, cluster } = &site.member;
+            let release = match &site.state {
+                Some(state) => Release::read(cluster, owner, &state.object.spec).await?,
+                None => self.application.release.clone(),
+            };
+            let (payload, secret) = release.exported(owner, &self.fleet)?;
             let mut member = site
                 .state
                 .as_ref()
@@ -209,8 +218,18 @@ impl<'a> Protection<'a> {
                 self.permissions(site)?.into_iter().partition(|one| one["roleRef"]["name"] == "edit");
             let file = |what: &str| format!("{}.{}{what}", owner.namespace, owner.name);
             // All applications of a namespace share this file.
-            self.args.writer.export(dir, name, &owner.namespace, &binding)?;
-            self.args.writer.export(dir, name, &file(".shared"), self.copies(at))?;
+            self.args.writer.export(
+                dir,
+                name,
+                &owner.namespace,
+                &Vec::from_iter(binding.iter().map(never_pruned)),
+            )?;
+            self.args.writer.export(
+                dir,
+                name,
+                &file(".shared"),
+                &Vec::from_iter(self.copies(at).iter().map(never_pruned)),
+            )?;
             self.args.writer.export(dir, name, &file(".rbac"), &role)?;
             self.args.writer.export(
                 dir,
@@ -229,6 +248,30 @@ impl<'a> Protection<'a> {
     }
 }
 
+/// Kubernetes creates the default ServiceAccount itself, without them.
+async fn add_pull_secrets(writer: &WriterArgs, cluster: &Cluster, account: &Value) -> Result<(), Stop> {
+    let name = Named::of_manifest(account);
+    let add = |live: &Value| {
+        let has = || items(&live["imagePullSecrets"]);
+        let missing: Vec<_> =
+            items(&account["imagePullSecrets"]).filter(|one| has().all(|other| other != *one)).collect();
+        Ok((!missing.is_empty())
+            .then(|| json!({"imagePullSecrets": has().chain(missing).collect::<Vec<_>>()})))
+    };
+    if account["kind"] == "ServiceAccount" && writer.edit(cluster, &name, add).await?.is_some() {
+        writer.changed(&cluster.context, &format!("{name} has the same pull secrets now"))?;
+    }
+    Ok(())
+}
+
+/// Removing a Namespace or PVC from Git must not delete the data that it has by then.
+fn never_pruned(manifest: &Value) -> Value {
+    let mut manifest = manifest.clone();
+    let marks = json!({"kustomize.toolkit.fluxcd.io/prune": "disabled", "argocd.argoproj.io/sync-options": "Prune=false,Delete=false"});
+    merge(&mut manifest["metadata"]["annotations"], &marks);
+    manifest
+}
+
 /// That of the existing fleet, unless another mode is asked for.
 fn election(args: &ProtectArgs, sites: &[Site]) -> Result<Value, Stop> {
     let names: Vec<&str> = sites.iter().map(|site| site.member.name.as_str()).collect();
@@ -241,6 +284,11 @@ fn election(args: &ProtectArgs, sites: &[Site]) -> Result<Value, Stop> {
             other.member.named(),
             names[0]
         )));
+    }
+    if states().any(|state| state.has(UNRELEASED_ANNOTATION)) && states().count() < sites.len() {
+        return Err(Stop::failure(
+            "a release is unfinished, and a new standby would get it: finish it or roll it back first",
+        ));
     }
     let members: Vec<Member> = sites.iter().map(|site| site.member.clone()).collect();
     if let Some(others) = unlisted(&members, states()) {

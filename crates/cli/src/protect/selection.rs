@@ -38,6 +38,8 @@ pub(super) struct Selection {
     pub(super) left_out: BTreeMap<ObjectId, String>,
     /// The objects without which its pods do not start.
     pub(super) required: BTreeSet<ObjectId>,
+    /// The deployment tools that the user has taken the application from.
+    pub(super) former_tools: BTreeSet<String>,
     pub(super) warnings: Vec<String>,
     pub(super) errors: Vec<String>,
 }
@@ -104,7 +106,7 @@ impl Facts<'_> {
                     selection.errors.push(format!("{id} also selects the pods of {others}, which would lose it in a move: name those too"));
                 } else if !others.is_empty() || (is_for_all && id.kind != "Service") {
                     let others = if others.is_empty() { "the whole namespace" } else { &others };
-                    selection.warnings.push(format!("{id} also applies to {others}, so it does not move: create one in each standby cluster"));
+                    selection.left_out.insert(id.clone(), format!("it also applies to {others}"));
                     selection.payload.remove(id);
                 } else {
                     selection.payload.insert(id.clone(), object.clone());
@@ -120,10 +122,17 @@ impl Facts<'_> {
         selection.required.extend(needed.iter().filter(|(_, required)| **required).map(|(id, _)| id.clone()));
         needed.extend(selection.payload.keys().filter(|id| is_supporting(id)).map(|id| (id.clone(), false)));
         needed.extend(self.bindings(&needed).into_iter().map(|id| (id, false)));
-        let tools: BTreeSet<String> = (selection.payload.values().filter(|_| self.take_over))
+        selection.former_tools = (selection.payload.values().filter(|_| self.take_over))
             .filter_map(|object| Some(deployer(&metadata(object))?.name))
             .collect();
+        let default_account = self.live.iter().find(|(id, _)| is_default_account(id));
+        let inherited =
+            default_account.map(|(id, account)| dependencies(id, &export(id, account))).unwrap_or_default();
         for id in needed.into_keys() {
+            if is_default_account(&id) && inherited.is_empty() {
+                selection.payload.remove(&id);
+                continue;
+            }
             let Some(object) = self.live.get(&id).or(selection.payload.get(&id)).cloned() else {
                 let missing = selection
                     .required
@@ -140,16 +149,16 @@ impl Facts<'_> {
             let users = listed(
                 users.filter(|user| self.needs([*user].into_iter()).contains_key(&id)).map(|(id, _)| id),
             );
-            let maintainer = maintainer(&object).filter(|name| !tools.contains(name));
+            let maintainer = maintainer(&object).filter(|name| !selection.former_tools.contains(name));
             let why = if self.fleet_of(&object).is_some() {
                 None
             } else if id.kind == "PersistentVolumeClaim" && !users.is_empty() {
-                selection.errors.push(format!(
-                    "{id} is also mounted by {users}, and a move would part them: name those too"
-                ));
+                selection.errors.push(mounted_by(&id, &users));
                 continue;
             } else if let Some(maintainer) = maintainer {
                 Some(format!("{maintainer} manages it"))
+            } else if is_default_account(&id) || inherited.contains_key(&id) {
+                Some("all pods of the namespace may use it".into())
             } else if !users.is_empty() {
                 Some(format!("{users} also uses it"))
             } else if self.needed_by_fleets.contains(&id) {
@@ -164,6 +173,12 @@ impl Facts<'_> {
                 None => drop(selection.payload.insert(id, object)),
             }
         }
+        for (user, object) in self.other_workloads(&selection.payload) {
+            let is_ours =
+                |pvc: &ObjectId| selection.payload.iter().any(|(set, object)| creates(set, object, pvc));
+            let shared: Vec<_> = dependencies(user, object).into_keys().filter(is_ours).collect();
+            selection.errors.extend(shared.iter().map(|pvc| mounted_by(pvc, &user.to_string())));
+        }
         let refusals: BTreeSet<String> =
             selection.payload.iter().filter_map(|(id, object)| self.refusal(id, object)).collect();
         selection.errors.extend(refusals);
@@ -176,7 +191,11 @@ impl Facts<'_> {
     ) -> BTreeMap<ObjectId, bool> {
         let mut needed = BTreeMap::new();
         for (id, required) in objects.flat_map(|(id, object)| dependencies(id, object)) {
-            let through = self.live.get(&id).map(|account| dependencies(&id, account)).unwrap_or_default();
+            let through = self
+                .live
+                .get(&id)
+                .map(|account| dependencies(&id, &export(&id, account)))
+                .unwrap_or_default();
             for (id, required) in through.into_iter().chain([(id, required)]) {
                 *needed.entry(id).or_default() |= required;
             }
@@ -243,22 +262,40 @@ impl Facts<'_> {
             if !self.live.contains_key(id) {
                 return object.clone();
             }
-            let mut manifest = export(id, object);
-            for key in deployer(&metadata(object)).map(|tool| tool.marks).unwrap_or_default() {
-                for map in ["labels", "annotations"] {
-                    manifest["metadata"]
-                        .get_mut(map)
-                        .and_then(Value::as_object_mut)
-                        .map(|map| map.remove(*key));
-                }
-            }
-            if selection.payload.values().any(|autoscaler| scales(autoscaler, id)) {
-                manifest["spec"].as_object_mut().map(|spec| spec.remove("replicas"));
-            }
-            manifest
+            unmarked(id, object)
         };
         selection.payload.iter().map(manifest).collect()
     }
+}
+
+/// The manifest of a live object, without the marks of the tool that deployed it.
+pub(super) fn unmarked(id: &ObjectId, object: &Value) -> Value {
+    let mut manifest = export(id, object);
+    for key in deployer(&metadata(object)).map(|tool| tool.marks).unwrap_or_default() {
+        for map in ["labels", "annotations"] {
+            manifest["metadata"].get_mut(map).and_then(Value::as_object_mut).map(|map| map.remove(*key));
+        }
+    }
+    manifest
+}
+
+/// Every namespace has its own, and it may list pull secrets for all pods.
+pub(super) fn is_default_account(id: &ObjectId) -> bool {
+    id.kind == "ServiceAccount" && id.name == "default"
+}
+
+/// Whether a StatefulSet creates a PVC of this name.
+fn creates(set: &ObjectId, object: &Value, pvc: &ObjectId) -> bool {
+    let stem =
+        pvc.name.rsplit_once('-').filter(|(_, ordinal)| ordinal.parse::<u32>().is_ok()).map(|(stem, _)| stem);
+    let mut templates =
+        items(&object["spec"]["volumeClaimTemplates"]).filter_map(|one| one["metadata"]["name"].as_str());
+    pvc.kind == "PersistentVolumeClaim"
+        && templates.any(|template| stem == Some(&format!("{template}-{}", set.name)))
+}
+
+fn mounted_by(pvc: &ObjectId, users: &str) -> String {
+    format!("{pvc} is also mounted by {users}, which would be left with old data after a move: name that too")
 }
 
 fn scales(autoscaler: &Value, id: &ObjectId) -> bool {

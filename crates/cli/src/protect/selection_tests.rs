@@ -4,6 +4,8 @@ use crate::application::objects::id_of;
 fn object(api_version: &str, kind: &str, name: &str, rest: &Value) -> Value {
     let mut object =
         json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": "shop"}});
+    object["metadata"]["managedFields"] =
+        json!([{"manager": "kubectl-create", "fieldsV1": {"f:imagePullSecrets": {}}}]);
     crate::application::member::merge(&mut object, rest);
     object
 }
@@ -89,10 +91,8 @@ fn a_workload_brings_what_it_needs_and_nothing_of_its_neighbour() {
         selection.errors.is_empty() && selection.warnings.is_empty() && selection.left_out.is_empty(),
         "{selection:?}"
     );
-    assert!(
-        manifests.iter().all(|manifest| manifest["spec"]["replicas"].is_null()),
-        "the autoscaler decides"
-    );
+    // Without it, the adoption would reset the field to 1.
+    assert!(manifests.iter().any(|manifest| manifest["spec"]["replicas"] == 3));
 }
 
 #[test]
@@ -111,14 +111,18 @@ fn what_others_rely_on_is_never_in_the_payload() {
     );
     assert_eq!(
         names(selection.left_out.keys()),
-        "ConfigMap/config, Secret/db, Secret/pull, Secret/tls, RoleBinding/view"
+        "ConfigMap/config, Secret/db, Secret/pull, Secret/tls, Ingress/site, NetworkPolicy/deny, RoleBinding/view"
     );
     let payload = names(selection.payload.keys());
     assert!(
         !payload.contains("Secret") && !payload.contains("site") && !payload.contains("deny"),
         "{payload}"
     );
-    assert_eq!((selection.warnings.len(), selection.errors.len()), (2, 0), "{selection:?}");
+    assert!(selection.errors.is_empty(), "{selection:?}");
+
+    let account = object("v1", "ServiceAccount", "default", &json!({"imagePullSecrets": [{"name": "pull"}]}));
+    let (selection, _) = select(&[deployment("web", &json!({})), account], false);
+    assert_eq!(names(selection.left_out.keys()), "Secret/pull, ServiceAccount/default");
 }
 
 #[test]
@@ -140,6 +144,14 @@ fn an_application_that_cannot_move_alone_is_refused() {
         let errors = select(&[more], false).0.errors;
         assert!(errors.len() == 1 && errors[0].contains(expected), "{expected}: {errors:?}");
     }
+    let mut set = deployment("web", &json!({}));
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+    let backup =
+        deployment("blog", &json!({"volumes": [{"persistentVolumeClaim": {"claimName": "data-web-0"}}]}));
+    assert!(
+        select(&[set, backup], false).0.errors[0]
+            .contains("data-web-0 is also mounted by Deployment shop/blog")
+    );
     let finished = object("v1", "Pod", "restore", &json!({"spec": mounts, "status": {"phase": "Succeeded"}}));
     assert_eq!(select(&[finished], false).0.errors, [""; 0]);
 }

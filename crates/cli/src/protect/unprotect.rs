@@ -259,7 +259,7 @@ impl<'a> Removal<'a> {
         }
         say(match is_applied {
             true => {
-                "These files are in effect. Now delete the MultiClusters, but keep the daemon's RBAC objects until they are gone: \
+                "These files are in effect. Now delete them, and any other files only once the MultiClusters are gone: \
                      the application keeps running where it is."
             }
             false => {

@@ -35,6 +35,24 @@ pub fn export(id: &ObjectId, live: &Value) -> Value {
     let status = body.remove("status").filter(|_| !id.is("", "Service"));
     drop_assigned(&id.group_kind(), &mut body, status);
     let mut body = Value::Object(body);
+    let by_controllers = fields_of_controllers(&metadata);
+    for (parent, fields) in [
+        ("/metadata/annotations", "/f:metadata/f:annotations"),
+        ("/metadata/labels", "/f:metadata/f:labels"),
+        ("/spec", "/f:spec"),
+    ] {
+        let is_assigned = |key: &str| {
+            let path = format!("{fields}/f:{}", key.replace('~', "~0").replace('/', "~1"));
+            (parent != "/spec" || key == "loadBalancerIP")
+                && by_controllers.iter().any(|fields| fields.pointer(&path).is_some())
+                && !is_authored(&path)
+        };
+        if let Some(map) =
+            body.pointer_mut(parent).and_then(Value::as_object_mut).filter(|_| !authored.is_empty())
+        {
+            map.retain(|key, _| !is_assigned(key));
+        }
+    }
     if let Some(metadata) = body["metadata"].as_object_mut() {
         metadata.get_mut("labels").and_then(Value::as_object_mut).map(|all| all.remove(MULTICLUSTER_LABEL));
         // Another cluster may lack the controller that would remove them.
@@ -64,6 +82,19 @@ pub fn export(id: &ObjectId, live: &Value) -> Value {
     body
 }
 
+/// The fields of those managers that are clearly controllers. Any other may be a person's editor, whose edits must be kept.
+fn fields_of_controllers(metadata: &ObjectMeta) -> Vec<&Value> {
+    let entries = || metadata.managed_fields.iter().flatten();
+    let is_controller = |name: &str| {
+        ["controller", "provider"].iter().any(|word| name.contains(word))
+            || entries().any(|entry| {
+                entry.manager.as_deref() == Some(name) && entry.subresource.as_deref() == Some("status")
+            })
+    };
+    let of_controllers = entries().filter(|entry| entry.manager.as_deref().is_some_and(is_controller));
+    of_controllers.filter_map(|entry| Some(&entry.fields_v1.as_ref()?.0)).collect()
+}
+
 /// The Secrets, ConfigMaps, PVCs and ServiceAccount that an object names, each with whether it cannot work without.
 pub fn dependencies(id: &ObjectId, body: &Value) -> BTreeMap<ObjectId, bool> {
     let (namespace, spec) = (id.namespace.as_str(), &body["spec"]);
@@ -77,10 +108,8 @@ pub fn dependencies(id: &ObjectId, body: &Value) -> BTreeMap<ObjectId, bool> {
         optional.extend(pull_secrets(body, namespace));
     }
     let all = optional.into_iter().map(|id| (id, false)).chain(required.into_iter().map(|id| (id, true)));
-    // Every namespace has these.
-    let is_builtin = |id: &ObjectId| {
-        matches!((&*id.kind, &*id.name), ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt"))
-    };
+    // Kubernetes maintains it in every namespace.
+    let is_builtin = |id: &ObjectId| id.kind == "ConfigMap" && id.name == "kube-root-ca.crt";
     all.filter(|(id, _)| !id.name.is_empty() && id.namespace == namespace && !is_builtin(id)).collect()
 }
 

@@ -61,3 +61,19 @@ fn backends_in_other_namespaces_do_not_count() {
         json!({"spec": {"rules": [{"http": {"paths": [{"backend": {"service": {"name": "a"}}}]}}]}});
     assert_eq!(backends(&ObjectId::new("networking.k8s.io", "Ingress", "shop", "i"), &ingress), ["a"]);
 }
+
+#[test]
+fn what_a_controller_wrote_goes_and_a_persons_edit_stays() {
+    let (id, mut service) =
+        live("Service", &json!({}), &json!({"loadBalancerIP": "192.0.2.1", "type": "LoadBalancer"}));
+    service["metadata"]["annotations"] =
+        json!({"lb.example.com/address": "192.0.2.1", "lb.example.com/internal": "true"});
+    let wrote = |manager: &str, key: &str, spec: Value| json!({"manager": manager, "fieldsV1": {"f:metadata": {"f:annotations": {format!("f:{key}"): {}}}, "f:spec": spec}});
+    service["metadata"]["managedFields"].as_array_mut().unwrap().extend([
+        wrote("cloud-provider", "lb.example.com/address", json!({"f:loadBalancerIP": {}})),
+        wrote("an-editor", "lb.example.com/internal", json!({})),
+    ]);
+    let exported = export(&id, &service);
+    assert_eq!(exported["metadata"]["annotations"], json!({"lb.example.com/internal": "true"}));
+    assert_eq!(exported["spec"], json!({"type": "LoadBalancer"}));
+}

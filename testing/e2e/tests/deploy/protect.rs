@@ -150,7 +150,7 @@ fn exported_files_lead_through_the_same_steps() {
             let secret = "kubectl create secret generic web --from-literal password=new --dry-run=client -o yaml >secret.yaml";
             let release = format!("{secret}\nflagship payload apply {FLEET} -f secret.yaml --min-ready 1s");
             step(&release, "export again").await?;
-            step(&release, "Apply the standbys' files").await?;
+            step(&release, "bring the release to the standbys").await?;
 
             let unprotect = format!("flagship unprotect web {FLEET}");
             step(&unprotect, "Do not delete").await?;

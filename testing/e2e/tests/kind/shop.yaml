@@ -29,6 +29,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: shop}
 spec:
+  replicas: 2
   progressDeadlineSeconds: 45
   selector: {matchLabels: {app: shop}}
   template:
