@@ -196,7 +196,8 @@ async fn a_diff_shows_what_an_apply_would_do(shop: &Shop) {
     assert!(!text.contains("c2VjcmV0") && !text.contains("secret\n"), "a value in the clear: {text}");
     assert!(text.contains("--- Deployment shop/web (in the cluster)\n+++ /dev/null\n"), "{text}");
     assert!(text.ends_with(
-        "# PersistentVolumeClaim shop/data left the payload and stays in the cluster: data is never deleted\n"
+        "# PersistentVolumeClaim shop/data is no longer in the payload but stays in the cluster: \
+         Flagship does not prune data\n"
     ));
     assert_eq!(maps.get("pages").await.unwrap(), before, "nothing was written");
 
@@ -212,7 +213,9 @@ spec: {callsign: f, apply: {prune: false}, payloadFrom: [{configMapKeyRef: {name
     let (exit, text) = shop.diff(manifest, &[]).await;
     assert_eq!(exit, Exit::Failure);
     assert!(
-        text.starts_with(changed) && !text.contains("/dev/null") && !text.contains("left the payload"),
+        text.starts_with(changed)
+            && !text.contains("/dev/null")
+            && !text.contains("no longer in the payload"),
         "{text}"
     );
 }

@@ -75,7 +75,7 @@ step "with step 1 left out the members lose each other: the pause holds, check s
 flagship pause --reason "new authority" >/dev/null
 make_authority flagship-ca-3 >/dev/null
 (MEMBERS=(newyork) && issue_from flagship-ca-3) >/dev/null
-says 'fail sheffield.* does not trust the authority of newyork' findings certificates
+says 'fail sheffield.* does not trust the CA of newyork' findings certificates
 trust flagship-ca-3 >/dev/null
 deliver newyork 1
 eventually sees newyork sheffield Down

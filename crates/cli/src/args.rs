@@ -11,22 +11,22 @@ use flagship_types::OnShutdown;
 /// The daemon's settings.
 #[derive(Debug, Clone, Args)]
 pub struct RunArgs {
-    /// Kubeconfig of the cluster to serve [default: the pod's own service account]
+    /// Kubeconfig of the cluster to manage [default: the pod's service account]
     #[arg(long, env = "FLAGSHIP_KUBECONFIG", value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Serve only this namespace [default: all]
+    /// Manage MultiClusters in this namespace only [default: all namespaces]
     #[arg(long, env = "FLAGSHIP_NAMESPACE", value_name = "NAMESPACE")]
     pub namespace: Option<String>,
-    /// Namespace of the Leases that keep two replicas from serving one member [default: the object's]
+    /// Namespace of the Leases that stop two daemon replicas from managing the same MultiCluster [default: the MultiCluster's namespace]
     #[arg(long, env = "FLAGSHIP_LEASE_NAMESPACE", value_name = "NAMESPACE")]
     pub lease_namespace: Option<String>,
-    /// Let payloads hold objects of other namespaces than their MultiCluster's
+    /// Allow payloads to contain objects outside their MultiCluster's namespace
     #[arg(long, env = "FLAGSHIP_ALLOW_CROSS_NAMESPACE", num_args = 0..=1, default_missing_value = "true", default_value_t = false, require_equals = true, value_name = "BOOL")]
     pub allow_cross_namespace: bool,
-    /// Accepted for the sake of existing manifests; changes nothing
+    /// Has no effect; accepted for compatibility with existing manifests
     #[arg(long, env = "FLAGSHIP_LEADER_ELECT", num_args = 0..=1, default_missing_value = "true", default_value_t = false, require_equals = true, value_name = "BOOL")]
     pub leader_elect: bool,
-    /// What SIGTERM does while this cluster leads; in mode Quorum always as `handover`, unless another replica takes over
+    /// What to do on SIGTERM while this cluster leads. Quorum mode always uses `handover`, unless another replica takes over
     #[arg(long, env = "FLAGSHIP_ON_SHUTDOWN", value_parser = on_shutdown(), default_value = "hold")]
     pub on_shutdown: OnShutdown,
     /// What it shares with other processes.
@@ -37,30 +37,31 @@ pub struct RunArgs {
 /// What every process that takes part in fleets is told.
 #[derive(Debug, Clone, Args)]
 pub struct ProcessArgs {
-    /// Directory with ca.crt, tls.crt and tls.key (or SPIRE's files), or with CALLSIGN/MEMBER/ and cluster/ directories that hold them
+    /// Directory with ca.crt, tls.crt and tls.key (or SPIRE's files), directly or in CALLSIGN/MEMBER/ and cluster/ subdirectories
     #[arg(long, env = "FLAGSHIP_TLS_DIR", value_name = "DIR", default_value = "/etc/flagship/tls")]
     pub tls_dir: PathBuf,
-    /// Where /metrics is served; 0 switches it off
+    /// Address to serve /metrics on; 0 disables it
     #[arg(long, env = "FLAGSHIP_METRICS_BIND_ADDRESS", value_name = "ADDRESS", default_value = ":8080")]
     pub metrics_bind_address: BindAddress,
-    /// Where /healthz, /readyz and /leader/CALLSIGN are served; 0 switches it off
+    /// Address to serve /healthz, /readyz and /leader/CALLSIGN on; 0 disables it
     #[arg(long, env = "FLAGSHIP_HEALTH_PROBE_BIND_ADDRESS", value_name = "ADDRESS", default_value = ":8081")]
     pub health_probe_bind_address: BindAddress,
-    /// How long after its expiry a member's certificate is still good for new links, whether or not that member was linked before; 0s: not at all. Links that are up stay up in any case
+    /// How long an expired certificate is still accepted for new connections, from any member; 0s rejects it immediately. Existing connections are not affected
     #[arg(long, env = "FLAGSHIP_EXPIRED_CERTIFICATE_GRACE", value_name = "DURATION", default_value = "72h", value_parser = flagship_types::parse_duration)]
     pub expired_certificate_grace: Duration,
-    /// How logs are written
+    /// Log format
     #[arg(long, env = "FLAGSHIP_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
-    /// What is logged: a level, or directives as in info,flagship_node=debug
+    /// Log level, or filter directives such as info,flagship_node=debug
     #[arg(long, env = "FLAGSHIP_LOG_LEVEL", value_name = "LEVEL", default_value = "info")]
     pub log_level: String,
 }
 
 /// `--on-shutdown`: the words of [`OnShutdown`].
 fn on_shutdown() -> impl TypedValueParser<Value = OnShutdown> {
-    let hold = PossibleValue::new("hold").help("Announce a short absence; the payload runs on");
-    let handover = PossibleValue::new("handover").help("Move the lead to another cluster first");
+    let hold = PossibleValue::new("hold")
+        .help("Tell the other members to expect a short restart, and keep the payload running");
+    let handover = PossibleValue::new("handover").help("Move the lead to another cluster before exiting");
     PossibleValuesParser::new([hold, handover]).map(|word| match word.as_str() {
         "handover" => OnShutdown::Handover,
         _ => OnShutdown::Hold,
@@ -70,7 +71,7 @@ fn on_shutdown() -> impl TypedValueParser<Value = OnShutdown> {
 /// How logs are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// Lines for people
+    /// Human-readable lines
     Text,
     /// One JSON object per line
     Json,
@@ -79,21 +80,24 @@ pub enum LogFormat {
 /// Which clusters are asked.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ClusterArgs {
-    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config, else the pod's service account]
+    /// Path to the kubeconfig [default: $KUBECONFIG, then ~/.kube/config, then the pod's service account]
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Contexts of the clusters, as in east,west [default: the current context]
+    /// Comma-separated kubeconfig contexts, for example east,west [default: the current context]
     #[arg(long = "context", env = "FLAGSHIP_CONTEXTS", value_name = "CONTEXTS")]
     pub contexts: Vec<String>,
-    /// Namespace of the MultiClusters [default: the context's]
+    /// Namespace of the MultiClusters [default: the one in --fleet NAMESPACE/NAME, otherwise the context's]
     #[arg(short, long, value_name = "NAMESPACE", conflicts_with = "all_namespaces")]
     pub namespace: Option<String>,
-    /// All namespaces
+    /// Look for MultiClusters in all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// How long the login program of a context may take [default: 30s]
+    /// Timeout for a context's credential plugin [default: 30s]
     #[arg(long, env = "FLAGSHIP_LOGIN_TIMEOUT", value_name = "DURATION", value_parser = flagship_types::parse_duration)]
     pub login_timeout: Option<Duration>,
+    /// Set by `of_fleet`. The flag itself is a released field of each command's arguments.
+    #[arg(skip)]
+    pub(crate) fleet: Option<flagship_types::Callsign>,
 }
 
 impl ClusterArgs {
@@ -105,89 +109,116 @@ impl ClusterArgs {
 
 /// `flagship status`.
 #[derive(Debug, Args)]
+#[command(mut_arg("fleet", crate::selection::flag))]
 pub struct StatusArgs {
+    /// Which fleet.
+    #[arg(long)]
+    pub fleet: Option<flagship_types::Callsign>,
+
     /// Which clusters.
     #[command(flatten)]
     pub clusters: ClusterArgs,
-    /// Ask every context of the kubeconfig, in all namespaces, and show those that have members
+    /// Search all namespaces of every context in the kubeconfig, and show the contexts that have members
     #[arg(long)]
     pub discover: bool,
-    /// Draw anew every second until q or Ctrl-C
+    /// Refresh every second; press q or Ctrl-C to quit
     #[arg(short, long)]
     pub watch: bool,
     /// Exit with 1 if a fleet has an alarm, a failing condition or a member that is not alive
     #[arg(long)]
     pub fail_on_trouble: bool,
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
+}
+
+impl StatusArgs {
+    /// The clusters, limited to `--fleet`.
+    pub(crate) fn selected(&self) -> ClusterArgs {
+        self.clusters.of_fleet(self.fleet.as_ref())
+    }
 }
 
 /// How to print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For people
+    /// Human-readable text
     Table,
-    /// For people with wide screens
+    /// Human-readable text with more columns
     Wide,
-    /// For programs
+    /// JSON
     Json,
-    /// For programs and people
+    /// YAML
     Yaml,
 }
 
 /// `flagship check`.
 #[derive(Debug, Args)]
+#[command(mut_arg("fleet", crate::selection::flag))]
 pub struct CheckArgs {
+    /// Which fleet.
+    #[arg(long)]
+    pub fleet: Option<flagship_types::Callsign>,
+
     /// Which clusters.
     #[command(flatten)]
     pub clusters: ClusterArgs,
-    /// Before anything is installed: the checks of `flagship install --check`
-    #[arg(long, conflicts_with = "tls_dir")]
+    /// Check the prerequisites for installing instead, like `flagship install --check`
+    #[arg(long, conflicts_with_all = ["tls_dir", "fleet", "default_service_account"])]
     pub pre: bool,
-    /// Certificates to check, as `flagship pki init` writes them
+    /// Directory of certificates to check, as created by `flagship pki init`
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// Secret with a member's certificates, looked for in each MultiCluster's namespace and in the daemon's; so is NAME-CALLSIGN
+    /// Name of the Secret with a member's certificates. NAME and NAME-CALLSIGN are looked up in the MultiCluster's and the daemon's namespace
     #[arg(long, value_name = "NAME", default_value = "flagship-tls")]
     pub secret: String,
-    /// The daemon's service account, as NAMESPACE:NAME
+    /// The daemon's ServiceAccount, as NAMESPACE:NAME
     #[arg(
         long,
         value_name = "NAMESPACE:NAME",
         default_value = "kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager"
     )]
     pub service_account: String,
-    /// How to print
+    /// The daemon's --default-service-account, whose permissions are checked for payloads [default: read from the daemon's Deployment]
+    #[arg(long, value_name = "NAME", value_parser = crate::lockdown::account)]
+    pub default_service_account: Option<String>,
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = CheckOutput::Table)]
     pub output: CheckOutput,
+}
+
+impl CheckArgs {
+    /// The clusters, limited to `--fleet`.
+    pub(crate) fn selected(&self) -> ClusterArgs {
+        self.clusters.of_fleet(self.fleet.as_ref())
+    }
 }
 
 /// How a check is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum CheckOutput {
-    /// For people
+    /// Human-readable text
     Table,
-    /// For programs
+    /// JSON
     Json,
 }
 
 /// `flagship pki`.
 #[derive(Debug, Subcommand)]
 pub enum PkiCommand {
-    /// Make a new authority and a certificate for every member
+    /// Create a CA for one fleet, and issue a certificate for each member
     Init(PkiInitArgs),
-    /// Make a certificate for one more member, with the authority that `init` made
+    /// Issue or renew a member's certificate, using the CA that `init` created
     AddMember(PkiAddArgs),
-    /// Make a new CA and a certificate for every cluster, valid in all fleets with a callsign ./NAME
+    /// Create a CA, and issue a certificate for each cluster that is valid in all fleets with a callsign ./NAME
     #[command(mut_arg("secret_name", cluster_secret), mut_arg("days", cluster_days))]
     InitClusters(PkiInitClustersArgs),
-    /// Make or renew a cluster's certificate, with the CA that `init-clusters` made
+    /// Issue or renew a cluster's certificate, using the CA that `init-clusters` created
     #[command(mut_arg("secret_name", cluster_secret), mut_arg("days", cluster_days))]
     AddCluster(PkiClusterArgs),
     /// Renew the certificates of clusters, members and witnesses, each in its own Secret
     Renew(crate::pki::renew::RenewArgs),
-    /// Show what certificates say: identity, authority, expiry
+    /// Show the identity, issuer and expiry of certificates
     Show(PkiShowArgs),
 }
 
@@ -197,13 +228,13 @@ pub struct PkiInitArgs {
     /// Callsign of the fleet
     #[arg(long, value_name = "CALLSIGN", value_parser = flagship_types::Callsign::new)]
     pub fleet: flagship_types::Callsign,
-    /// Name of a member (metadata.name of its MultiCluster); give it once per member
+    /// Name of a member (metadata.name of its MultiCluster); repeat for each member
     #[arg(long = "member", value_name = "NAME", required = true)]
     pub members: Vec<flagship_types::MemberName>,
     /// SPIFFE trust domain of all certificates
     #[arg(long, value_name = "DOMAIN", default_value = flagship_types::TrustDomain::DEFAULT, value_parser = flagship_types::TrustDomain::new)]
     pub trust_domain: flagship_types::TrustDomain,
-    /// Where to write; must not hold an authority yet
+    /// Output directory; must not already contain a CA
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
     /// Shared settings.
@@ -217,10 +248,10 @@ pub struct PkiAddArgs {
     /// Callsign of the fleet
     #[arg(long, value_name = "CALLSIGN", value_parser = flagship_types::Callsign::new)]
     pub fleet: flagship_types::Callsign,
-    /// Name of a member (metadata.name of its MultiCluster); give it once per member
+    /// Name of a member (metadata.name of its MultiCluster); repeat for each member
     #[arg(long = "member", value_name = "NAME", required = true)]
     pub members: Vec<flagship_types::MemberName>,
-    /// Directory that `flagship pki init` wrote
+    /// Directory created by `flagship pki init`
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
     /// Shared settings.
@@ -242,7 +273,7 @@ pub struct PkiInitClustersArgs {
 /// `flagship pki add-cluster`.
 #[derive(Debug, Args)]
 pub struct PkiClusterArgs {
-    /// Name of a cluster or witness, as in its --cluster-name; give it once for each
+    /// Name of a cluster or witness, matching its --cluster-name; repeat for each
     #[arg(long = "cluster", value_name = "NAME", required = true)]
     pub names: Vec<flagship_types::MemberName>,
     /// Directory of the clusters' CA
@@ -254,26 +285,26 @@ pub struct PkiClusterArgs {
 }
 
 fn cluster_secret(arg: clap::Arg) -> clap::Arg {
-    arg.default_value(flagship_types::ClusterIdentity::SECRET).help("Name of the Secret manifests")
+    arg.default_value(flagship_types::ClusterIdentity::SECRET).help("Name of the generated Secrets")
 }
 
 fn cluster_days(arg: clap::Arg) -> clap::Arg {
-    arg.help("How many days the clusters' certificates are valid")
+    arg.help("Validity of the cluster certificates, in days")
 }
 
 /// How certificates are issued.
 #[derive(Debug, Args)]
 pub struct IssueArgs {
-    /// Namespace of the Secret manifests: where the daemon runs
+    /// Namespace of the generated Secrets; must be the daemon's namespace
     #[arg(long, value_name = "NAMESPACE", default_value = "kube-vip-multi-cluster-system")]
     pub namespace: String,
-    /// Name of the Secret manifests. Another one for each further fleet whose member the same daemon serves
+    /// Name of the generated Secrets; use a different name for each fleet on the same daemon
     #[arg(long, value_name = "NAME", default_value = "flagship-tls")]
     pub secret_name: String,
-    /// How many days the members' certificates are valid
+    /// Validity of the member certificates, in days
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub days: u32,
-    /// Replace files that exist
+    /// Overwrite existing files
     #[arg(long)]
     pub force: bool,
 }
@@ -288,25 +319,33 @@ pub struct PkiShowArgs {
 
 /// A word to the fleet about one member.
 #[derive(Debug, Args)]
+#[command(mut_arg("fleet", crate::selection::flag))]
 pub struct FleetArgs {
-    /// The member it is about
+    /// Name of the member
     #[arg(value_name = "MEMBER")]
     pub member: flagship_types::MemberName,
-    /// Why; shown in Events and in the history
+    /// Reason, recorded in Events and in the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: String,
-    /// Callsign of the fleet; needed if the clusters hold more than one
-    #[arg(long, value_name = "CALLSIGN")]
+    /// Which fleet.
+    #[arg(long)]
     pub fleet: Option<flagship_types::Callsign>,
     /// Which clusters.
     #[command(flatten)]
     pub clusters: ClusterArgs,
 }
 
+impl FleetArgs {
+    /// The clusters, limited to `--fleet`.
+    pub(crate) fn selected(&self) -> ClusterArgs {
+        self.clusters.of_fleet(self.fleet.as_ref())
+    }
+}
+
 /// `flagship completion`.
 #[derive(Debug, Args)]
 pub struct CompletionArgs {
-    /// For which shell
+    /// Shell to generate the script for
     pub shell: clap_complete::Shell,
 }
 
@@ -315,9 +354,9 @@ const MAX_REASON_CHARS: usize = 512;
 
 pub(crate) fn reason(text: &str) -> Result<String, String> {
     match text.trim() {
-        "" => Err("say why: it is shown in Events and in the history".into()),
+        "" => Err("the reason must not be empty: it is recorded in Events and in the history".into()),
         text if text.chars().count() > MAX_REASON_CHARS => {
-            Err(format!("at most {MAX_REASON_CHARS} characters: a sentence, not a report"))
+            Err(format!("the reason must be at most {MAX_REASON_CHARS} characters"))
         }
         text => Ok(text.into()),
     }
@@ -329,7 +368,7 @@ pub struct BindAddress(pub Option<SocketAddr>);
 
 /// Why a listening address was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("write :PORT, IP:PORT or [IPv6]:PORT with a port from 1 to 65535, or 0 to switch it off")]
+#[error("expected :PORT, IP:PORT or [IPv6]:PORT with a port from 1 to 65535, or 0 to disable it")]
 pub struct BindAddressError;
 
 impl std::str::FromStr for BindAddress {

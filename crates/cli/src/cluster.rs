@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
 use flagship_k8s_client::{LOGIN_TIMEOUT, LoadError, log_in, retrying_when_throttled, shown_path};
-use flagship_types::with_causes;
+use flagship_types::{Callsign, with_causes};
 use futures::StreamExt as _;
 use kube::api::ListParams;
 use kube::config::Kubeconfig;
@@ -15,6 +15,7 @@ use crate::args::ClusterArgs;
 use crate::hints::{as_text, quoted};
 use crate::leases::{Sightings, Told, look};
 use crate::liveness::lags;
+use crate::selection::select;
 
 /// No single call takes longer: at 3 a.m. an answer about the other clusters matters more.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,6 +43,8 @@ pub(crate) struct Cluster {
     pub(crate) client: Client,
     /// The namespace that is looked at; `None`: all.
     pub(crate) namespace: Option<String>,
+    /// The fleet that is listed; `None`: all.
+    pub(crate) fleet: Option<Callsign>,
     /// The API server's address.
     pub(crate) server: String,
     /// How every command for this cluster begins that is to be typed.
@@ -79,13 +82,13 @@ impl Cluster {
         let (kubectl, server) = (&self.kubectl, &self.server);
         match tokio::time::timeout(CALL_TIMEOUT, call).await {
             Err(_) => Err(ClusterError::new(
-                format!("no answer within {}s from {server}", CALL_TIMEOUT.as_secs()),
-                format!("see: {kubectl} version"),
+                format!("API server {server} timed out after {}s", CALL_TIMEOUT.as_secs()),
+                format!("test the connection: {kubectl} version"),
             )),
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) => Err(ClusterError::new(
                 format!("{server}: {}", as_text(&reason(&error))),
-                format!("see: {kubectl} get mc -A"),
+                format!("test your access: {kubectl} get mc -A"),
             )),
         }
     }
@@ -94,8 +97,8 @@ impl Cluster {
     pub(crate) async fn objects(&self) -> Result<Vec<MultiCluster>, ClusterError> {
         self.objects_if_installed().await?.ok_or_else(|| {
             ClusterError::new(
-                "the cluster does not know MultiClusters: Flagship is not installed",
-                "see docs/install.md, and whether it can be installed: flagship check --pre",
+                "Flagship is not installed: the cluster has no MultiCluster CRD",
+                "install it (docs/install.md), after checking the prerequisites: flagship check --pre",
             )
         })
     }
@@ -121,14 +124,17 @@ impl Cluster {
             }
         }
         Err(ClusterError::new(
-            format!("{} lists more than {MAX_PAGES} pages of MultiClusters", self.server),
-            "name one namespace with -n",
+            format!("{} returned more than {MAX_PAGES} pages of MultiClusters", self.server),
+            "select one namespace with -n",
         ))
     }
 
     /// As [`Self::objects`]; `None` where there is no such kind.
     pub(crate) async fn objects_if_installed(&self) -> Result<Option<Vec<MultiCluster>>, ClusterError> {
         let mut objects = self.list().await?;
+        if let Some(objects) = &mut objects {
+            select(objects, self.fleet.as_ref(), MultiCluster::fleet);
+        }
         for object in objects.iter_mut().flatten() {
             object.status.take_if(|status| *status == MultiClusterStatus::unobserved());
         }
@@ -228,16 +234,18 @@ async fn with_context(args: &ClusterArgs, kubeconfig: &Kubeconfig, context: Stri
         return ("?".into(), Err(ClusterError::new(what, choose_context(&known))));
     }
     if !known.contains(&context.as_str()) {
-        let what = format!("no context {context} in {}", origin(args));
+        let what = format!("context {context} not found in {}", origin(args));
         let next = choose_context(&known);
         return (context, Err(ClusterError::new(what, next)));
     }
     let cluster = match flagship_k8s_client::config(kubeconfig, Some(&context)) {
         Ok(config) => cluster(args, &context, kubectl(args, Some(&context)), config).await,
         Err(error) => {
-            let what =
-                format!("context {context} of {} cannot be used: {}", origin(args), with_causes(&error));
-            Err(ClusterError::new(what, format!("see: {} version", kubectl(args, Some(&context)))))
+            let what = format!("cannot use context {context} from {}: {}", origin(args), with_causes(&error));
+            Err(ClusterError::new(
+                what,
+                format!("test the connection: {} version", kubectl(args, Some(&context))),
+            ))
         }
     };
     (context, cluster)
@@ -245,11 +253,11 @@ async fn with_context(args: &ClusterArgs, kubeconfig: &Kubeconfig, context: Stri
 
 fn choose_context(known: &[&str]) -> String {
     match known {
-        [] => "it has no contexts at all: name another file with --kubeconfig FILE".into(),
+        [] => "the kubeconfig has no contexts: pass another file with --kubeconfig FILE".into(),
         known => {
             let named = known.get(..MAX_NAMED).unwrap_or(known).join(", ");
             let more = if known.len() > MAX_NAMED { ", … (kubectl config get-contexts)" } else { "" };
-            format!("it has: {named}{more}; give one with --context CONTEXT")
+            format!("pass --context with one of: {named}{more}")
         }
     }
 }
@@ -262,10 +270,10 @@ async fn without_kubeconfig(args: &ClusterArgs, error: &LoadError) -> Vec<Connec
         let context = String::from(IN_CLUSTER);
         return vec![(context.clone(), cluster(args, &context, kubectl(args, None), config).await)];
     }
-    let pod = if wanted { "" } else { ", and this is no pod with a service account" };
+    let pod = if wanted { "" } else { ", and no in-cluster service account was found" };
     let error = ClusterError::new(
-        format!("no kubeconfig: tried {}: {error}{pod}", origin(args)),
-        "name the file with --kubeconfig FILE or in $KUBECONFIG",
+        format!("cannot load kubeconfig {}: {error}{pod}", origin(args)),
+        "pass --kubeconfig FILE or set $KUBECONFIG",
     );
     let contexts = if named.is_empty() { vec!["?".into()] } else { named };
     contexts.into_iter().map(|context| (context, Err(error.clone()))).collect()
@@ -292,17 +300,18 @@ async fn cluster(
     config.default_retry = false;
     // Each call has its own limit. One on reading counts idle time too, and would fail a healthy cluster after a wait for another.
     (config.connect_timeout, config.read_timeout) = (None, None);
-    let namespace = args.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
+    let usual = (!args.all_namespaces).then(|| config.default_namespace.clone());
     let server = config.cluster_url.to_string().trim_end_matches('/').to_string();
     let client = log_in(config, args.login_timeout.unwrap_or(LOGIN_TIMEOUT)).await.map_err(|error| {
-        let what = format!("context {context} of {} cannot be used: {error}", origin(args));
-        ClusterError::new(what, format!("see: {kubectl} version"))
+        let what = format!("cannot use context {context} from {}: {error}", origin(args));
+        ClusterError::new(what, format!("test the connection: {kubectl} version"))
     })?;
-    let namespace = (!args.all_namespaces).then_some(namespace);
+
     Ok(Cluster {
         context: context.into(),
         client: retrying_when_throttled(client, THROTTLED_FOR),
-        namespace,
+        namespace: args.named_namespace().map(Into::into).or(usual),
+        fleet: args.fleet.clone(),
         server,
         kubectl,
         sightings: Sightings::default(),
@@ -348,6 +357,7 @@ pub(crate) mod testing {
             context: "newyork".into(),
             client: Client::try_from(Config::new(server.parse().unwrap())).unwrap(),
             namespace: Some("default".into()),
+            fleet: None,
             server: server.into(),
             kubectl: "kubectl --context newyork".into(),
             sightings: Sightings::default(),
@@ -403,27 +413,30 @@ mod tests {
         let cases = [
             (
                 refused("", &["a", "b"]).await,
-                "a: no kubeconfig: tried FILE (--kubeconfig): the file does not exist; name \
-                 the file with --kubeconfig FILE or in $KUBECONFIG\nb: no kubeconfig: ",
+                "a: cannot load kubeconfig FILE (--kubeconfig): the file does not exist; pass --kubeconfig FILE or \
+                 set $KUBECONFIG\nb: cannot load kubeconfig ",
             ),
             (
                 refused(two, &["nobody"]).await,
-                "nobody: no context nobody in FILE (--kubeconfig); it has: newyork, paris; give one with --context CONTEXT",
+                "nobody: context nobody not found in FILE (--kubeconfig); pass --context with one of: newyork, paris",
             ),
             (
                 refused(two, &[]).await,
-                "?: FILE (--kubeconfig) has no current context; it has: newyork, paris; give one with --context CONTEXT",
+                "?: FILE (--kubeconfig) has no current context; pass --context with one of: newyork, paris",
             ),
             (
                 refused("contexts: []", &["x"]).await,
-                "it has no contexts at all: name another file with --kubeconfig",
+                "the kubeconfig has no contexts: pass another file with --kubeconfig",
             ),
             (
                 refused(two, &["newyork"]).await,
-                "newyork: context newyork of FILE (--kubeconfig) cannot be used: the context's cluster \"gone\" is not defined; \
-                 see: kubectl --kubeconfig FILE --context newyork version",
+                "newyork: cannot use context newyork from FILE (--kubeconfig): the context's cluster \"gone\" is not \
+                 defined; test the connection: kubectl --kubeconfig FILE --context newyork version",
             ),
-            (refused("contexts: 3", &[]).await, "tried FILE (--kubeconfig): invalid YAML at line 1"),
+            (
+                refused("contexts: 3", &[]).await,
+                "cannot load kubeconfig FILE (--kubeconfig): invalid YAML at line 1",
+            ),
         ];
         for (said, expected) in cases {
             assert!(said.contains(expected), "{expected}\n{said}");

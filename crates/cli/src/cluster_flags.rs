@@ -36,14 +36,20 @@ fn name(help: &'static str) -> Arg {
 
 pub(crate) fn of_run() -> [Arg; 3] {
     [
-        name("The name in this cluster's certificate. It is the member name in every fleet whose callsign begins with ./"),
+        name(
+            "This cluster's name, as in its certificate. It is the member name in every fleet whose \
+             callsign starts with ./",
+        ),
         Arg::new(ADDRESS)
             .long(ADDRESS)
             .env("FLAGSHIP_CLUSTER_ADDRESS")
             .value_name("ADDRESS")
             .value_parser(address)
             .requires(NAME)
-            .help("Where other clusters reach this one, HOST[:PORT]: the default of spec.serviceAddress in those fleets"),
+            .help(
+                "Address (HOST[:PORT]) where other clusters reach this one; the default \
+                 spec.serviceAddress for fleets whose callsign starts with ./",
+            ),
         Arg::new(PEER)
             .long(PEER)
             .env("FLAGSHIP_PEER")
@@ -52,14 +58,18 @@ pub(crate) fn of_run() -> [Arg; 3] {
             .value_delimiter(',')
             .action(ArgAction::Append)
             .requires(NAME)
-            .help("Another cluster or the witness, HOST[:PORT]; give it once for each: the default of spec.fleet in those fleets"),
+            .help(
+                "Address (HOST[:PORT]) of another cluster or the witness; the default spec.fleet for \
+                 fleets whose callsign starts with ./",
+            ),
     ]
 }
 
 pub(crate) fn of_witness() -> [Arg; 3] {
     [
         name(
-            "The name in the witness's cluster certificate. With it, the witness takes the fleets that clusters ask for",
+            "The witness's name, as in its cluster certificate. If set, the witness joins any fleet that \
+             a cluster asks it to",
         ),
         Arg::new(MAX_FLEETS)
             .long(MAX_FLEETS)
@@ -67,20 +77,23 @@ pub(crate) fn of_witness() -> [Arg; 3] {
             .value_name("NUMBER")
             .value_parser(value_parser!(usize))
             .default_value("1000")
-            .help("Take no new fleet while it has this many; those of --callsign do not count"),
+            .help("Maximum number of fleets to join on request; fleets named with --callsign do not count"),
         Arg::new(FORGET_AFTER)
             .long(FORGET_AFTER)
             .env("FLAGSHIP_FORGET_FLEETS_AFTER")
             .value_name("DURATION")
             .value_parser(forget_after)
             .default_value("720h")
-            .help("Drop a fleet that it has taken after this long without a link to any member; at least 1h"),
+            .help(
+                "Forget a fleet that was joined on request after this long without a connection to any \
+                 of its members; at least 1h",
+            ),
     ]
 }
 
 fn forget_after(text: &str) -> Result<Duration, String> {
     let duration = parse_duration(text).map_err(|error| error.to_string())?;
-    if duration < Duration::from_secs(3600) { Err("at least 1h".into()) } else { Ok(duration) }
+    if duration < Duration::from_secs(3600) { Err("must be at least 1h".into()) } else { Ok(duration) }
 }
 
 /// From the whole command line.

@@ -15,7 +15,7 @@ use crate::protect::args::{ProtectArgs, UnprotectArgs};
 use crate::repository::args::RepositoryCommand;
 use crate::witness::WitnessArgs;
 
-/// Keeps one workload running in exactly one of several Kubernetes clusters.
+/// Runs a workload in one of several Kubernetes clusters, and fails it over when that cluster goes down.
 #[derive(Debug, Parser)]
 #[command(name = "flagship", version, propagate_version = true)]
 #[command(after_long_help = crate::exit::HELP)]
@@ -28,46 +28,46 @@ pub struct Cli {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run the daemon: serve the MultiClusters of one cluster
+    /// Run the daemon, which manages the MultiClusters of one cluster
     #[command(args = crate::lockdown::flags(), args = crate::cluster_flags::of_run())]
     Run(Box<RunArgs>),
-    /// Be a witness: a voter that never leads and needs no Kubernetes, for one fleet or many
+    /// Run a witness: a voter for one or more fleets that never leads and does not need Kubernetes
     #[command(args = crate::cluster_flags::of_witness())]
     Witness(Box<WitnessArgs>),
-    /// Show who leads, who is there and what is wrong
+    /// Show each fleet's leader, members and problems
     Status(StatusArgs),
-    /// Check that a failover would succeed: certificates, links, clocks, rights, agreement
+    /// Check whether a failover would succeed: configuration, certificates, connectivity, clocks and RBAC permissions
     Check(CheckArgs),
-    /// Explain why each member leads or not, and whether a failover would succeed right now
+    /// Explain why each member is or is not the leader, and whether a failover would succeed right now
     Explain(ExplainArgs),
-    /// Show what happened in a fleet: who came to lead, why, and how long it took
+    /// Show a fleet's recent events, including each change of leader with its cause and duration
     History(HistoryArgs),
-    /// Move the lead to another member: the payload stops first, then starts there
+    /// Move the lead to another member: stop the payload on the current leader, then start it on the new one
     Switchover(SwitchoverArgs),
-    /// Rehearse a failover: move the lead, measure how long the payload takes, and move it back
+    /// Rehearse a failover: move the lead, measure how long the payload takes to become ready, and move it back
     Drill(DrillArgs),
-    /// Stop everything that moves the lead by itself, in the whole fleet and through restarts
+    /// Pause automatic failover and failback for a whole fleet; the pause survives restarts
     Pause(PauseArgs),
-    /// End a pause
+    /// Resume automatic failover and failback after a pause
     Resume(ResumeArgs),
-    /// See what the daemon would do with a payload, before it does it
+    /// Validate, render or diff a payload before the daemon applies it
     #[command(subcommand)]
     Payload(PayloadCommand),
     /// Print the manifests that install Flagship, for `kubectl apply -f -`
     Install(Box<InstallArgs>),
     /// Remove Flagship from clusters that have no MultiCluster left
     Uninstall(UninstallArgs),
-    /// Remove kube-vip's multi-cluster proof of concept, and keep its MultiClusters and running payload
+    /// Remove kube-vip's multi-cluster proof of concept, keeping its MultiClusters and running payloads
     Migrate(MigrateArgs),
     /// Print the CustomResourceDefinition as YAML
     Crd,
-    /// Make and show the certificates of fleets and clusters
+    /// Create and inspect certificates for fleets and clusters
     #[command(subcommand)]
     Pki(PkiCommand),
     /// `fleet`, `drain` and `undrain`
     #[command(flatten)]
     Fleet(FleetCommand),
-    /// Print a completion script
+    /// Print a shell completion script
     Completion(CompletionArgs),
     /// Print the version
     Version,
@@ -84,7 +84,9 @@ impl Command {
             | Self::Pause(PauseArgs { fleet, .. })
             | Self::Resume(ResumeArgs { fleet, .. })
             | Self::Fleet(FleetCommand::ForceLead(ForceLeadArgs { fleet, .. })) => fleet.hints(),
-            Self::Fleet(FleetCommand::Admit(args) | FleetCommand::Forget(args)) => Hints::new(&args.clusters),
+            Self::Fleet(FleetCommand::Admit(args) | FleetCommand::Forget(args)) => {
+                Hints::new(&args.selected())
+            }
             Self::Fleet(FleetCommand::Unprotect(args)) => args.choice.hints(),
             Self::Payload(PayloadCommand::Apply(args)) => args.fleet.hints(),
             _ => Hints::new(&ClusterArgs::default()),
@@ -128,22 +130,22 @@ enum Syntax {
     /// End an application's protection: it keeps running where it runs, and nowhere else
     #[command(display_order = 0)]
     Unprotect(Box<UnprotectArgs>),
-    /// Tell the fleet what it cannot find out by itself, or write its repository for Flux
+    /// Recover a fleet from lost members, or generate a Flux repository
     #[command(subcommand)]
     Fleet(FleetSyntax),
-    /// Move every lead off a cluster, and keep them off
+    /// Move the lead of every fleet away from a cluster, and keep it away until `flagship undrain`
     Drain(DrainArgs),
-    /// End a drain
+    /// Let the members in a drained cluster lead again
     Undrain(DrainedCluster),
 }
 
 #[derive(Subcommand)]
 enum FleetSyntax {
-    /// Vouch for a member that lost its voter record, so that it may vote again
+    /// Allow a member that lost its voting record to vote again
     Admit(FleetArgs),
-    /// Say that a member will not come back, so that nobody waits for it
+    /// Declare a member permanently gone, so that the fleet stops waiting for it
     Forget(FleetArgs),
-    /// Have a member lead without the grants of those that cannot be asked: the last resort
+    /// Last resort: make a member the leader without the votes of unreachable members
     ForceLead(ForceLeadArgs),
     #[command(flatten)]
     Repository(RepositoryCommand),
@@ -220,12 +222,12 @@ mod tests {
     #[test]
     fn wrong_usage_is_refused_with_a_reason() {
         for (args, said) in [
-            (&["run", "--metrics-bind-address", "8080"][..], "write :PORT"),
+            (&["run", "--metrics-bind-address", "8080"][..], "expected :PORT"),
             (&["run", "--expired-certificate-grace", "3d"], "is not a duration"),
             (&["run", "--on-shutdown", "explode"], "possible values: hold, handover"),
             (&["status", "-n", "a", "-A"], "cannot be used with"),
             (&["fleet", "forget", "newyork"], "--reason"),
-            (&["fleet", "forget", "newyork", "--reason", " "], "say why"),
+            (&["fleet", "forget", "newyork", "--reason", " "], "must not be empty"),
             (&["fleet", "forget", "New York", "--reason", "x"], "lower-case"),
             (&["pause"], "--reason"),
             (&["resume", "--all", "--fleet", "shop"], "cannot be used with"),

@@ -39,11 +39,11 @@ impl From<Exit> for ExitCode {
 /// Shown under `flagship --help` and on the reference page.
 pub(crate) const HELP: &str = "\
 Exit codes:
-  0  done, and nothing to complain about
-  1  a check failed, or the command could not be carried out
-  2  the command line was wrong; nothing was done
-  3  at least one of the clusters could not be asked; what could be is printed
-  4  what the command is about does not exist";
+  0  success
+  1  a check or the command failed
+  2  invalid command line; nothing was changed
+  3  at least one cluster was unreachable; results from the others are printed
+  4  the fleet, member or file was not found";
 
 /// Why a command stopped, and what to do next.
 #[derive(Debug, thiserror::Error)]

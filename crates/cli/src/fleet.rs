@@ -11,6 +11,7 @@ use crate::command::FleetCommand;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
+use crate::selection::select;
 
 /// An object to write to.
 struct Target {
@@ -66,7 +67,7 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
     for (context, error) in &unreachable {
         print(&format!("{context}: UNREACHABLE: {error}\n"))?;
     }
-    print(&Hints::new(&args.clusters).complete("Watch it take effect with: flagship status -w\n"))?;
+    print(&Hints::new(&args.selected()).complete("Watch the result: flagship status -w\n"))?;
     Ok(match (failed, unreachable.is_empty()) {
         (true, _) => Exit::Failure,
         (false, false) => Exit::Unreachable,
@@ -76,7 +77,7 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
 
 async fn gather(args: &FleetArgs) -> (Vec<Target>, Vec<(String, String)>) {
     let (mut targets, mut unreachable) = (Vec::new(), Vec::new());
-    for (context, cluster) in connect(&args.clusters).await {
+    for (context, cluster) in connect(&args.selected()).await {
         let answer = match &cluster {
             Ok(cluster) => cluster.objects().await,
             Err(error) => Err(error.clone()),
@@ -94,9 +95,7 @@ async fn gather(args: &FleetArgs) -> (Vec<Target>, Vec<(String, String)>) {
 /// The objects of the fleet that is meant. A member that is to be forgotten is not told.
 fn choose(args: &FleetArgs, mut targets: Vec<Target>, forget: bool) -> Result<Vec<Target>, Stop> {
     let member = args.member.as_str();
-    if let Some(fleet) = &args.fleet {
-        targets.retain(|target| target.callsign() == fleet.as_str());
-    }
+    select(&mut targets, args.fleet.as_ref(), Target::callsign);
     let knows = |target: &Target| {
         // One that was forgotten has no row any more.
         let known = target.object.status.iter().any(|status| {
@@ -111,7 +110,8 @@ fn choose(args: &FleetArgs, mut targets: Vec<Target>, forget: bool) -> Result<Ve
     match fleets.as_slice() {
         [] => {
             let message = format!(
-                "no fleet in the clusters given knows a member {member}. To see all members and their contexts: flagship status --discover"
+                "member {member} not found in any fleet in the selected clusters. List all members and \
+                 their contexts: flagship status --discover"
             );
             Err(Stop::new(Exit::NotFound, message))
         }
@@ -121,13 +121,18 @@ fn choose(args: &FleetArgs, mut targets: Vec<Target>, forget: bool) -> Result<Ve
                 false => Ok(targets),
                 true => Err(Stop::new(
                     Exit::NotFound,
-                    format!("only {member} itself was found: give the contexts of the members that stay"),
+                    format!(
+                        "only {member} itself was found: pass the contexts of the remaining members with --context"
+                    ),
                 )),
             }
         }
         several => Err(Stop::new(
             Exit::Usage,
-            format!("{member} is a member of several fleets: name one with --fleet: {}", several.join(", ")),
+            format!(
+                "{member} is a member of several fleets ({}): select one with --fleet",
+                several.join(", ")
+            ),
         )),
     }
 }

@@ -36,7 +36,7 @@ pub(crate) fn heirs<'a>(
     let why = |row: &MemberStatus| {
         let seen = row.unfit.clone().unwrap_or_else(|| format!("{} is {}", row.name, row.state));
         let why = match own(&row.name).and_then(trouble) {
-            Some(says) => format!("{seen}; it says: {says}"),
+            Some(says) => format!("{seen}; it reports: {says}"),
             None => seen.clone(),
         };
         Unfit { name: row.name.clone(), seen, why }
@@ -48,7 +48,7 @@ pub(crate) fn heirs<'a>(
 }
 
 /// What a member says is wrong with it.
-fn trouble(status: &MultiClusterStatus) -> Option<&str> {
+pub(crate) fn trouble(status: &MultiClusterStatus) -> Option<&str> {
     let ready = conditions::get(&status.conditions, ConditionType::Ready)?;
     (ready.status == "False").then_some(ready.message.as_str())
 }
@@ -87,7 +87,8 @@ mod tests {
         assert_eq!(
             found.unfit.into_iter().map(|unfit| unfit.why).collect::<Vec<_>>(),
             [
-                "b has a payload that its API server refuses; it says: Deployment shop/web needs Secret shop/password",
+                "b has a payload that its API server refuses; it reports: Deployment shop/web needs \
+                 Secret shop/password",
                 "d is Down"
             ]
         );

@@ -198,8 +198,11 @@ impl Hints {
             flags.extend(namespace.iter().map(|namespace| flag("-n", namespace)));
             flags.extend(all_namespaces.then(|| "-A".into()));
         }
-        if FLEET_VERBS.contains(&verb) && !has_flag(call, &["--fleet"]) {
-            flags.extend(self.fleet.iter().map(|fleet| flag("--fleet", fleet)));
+        if verb != "migrate" && !has_flag(call, &["--fleet", "--discover", "--pre", "--all"]) {
+            // What the user selected is always repeated: it may be all that names the namespace.
+            let own = self.fleet.as_deref().filter(|_| FLEET_VERBS.contains(&verb));
+            let selected = self.clusters.fleet.as_ref().map(|fleet| fleet.as_str());
+            flags.extend(own.or(selected).map(|fleet| flag("--fleet", fleet)));
         }
         flags
     }

@@ -28,6 +28,7 @@ mod pki;
 mod protect;
 mod reference;
 mod repository;
+mod selection;
 mod status;
 mod style;
 mod witness;
@@ -138,7 +139,7 @@ pub enum Dispatched {
 
 fn crd() -> Result<Exit, Stop> {
     let yaml = flagship_k8s_api::crd_yaml();
-    out::print(&yaml.map_err(|error| Stop::failure(format!("the definition cannot be written: {error}")))?)?;
+    out::print(&yaml.map_err(|error| Stop::failure(format!("cannot render the CRD: {error}")))?)?;
     Ok(Exit::Success)
 }
 

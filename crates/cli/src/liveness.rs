@@ -176,9 +176,9 @@ pub(crate) fn lags(object: &MultiCluster) -> bool {
 pub(crate) fn staleness(object: &MultiCluster, renewal: Renewal) -> Option<&'static str> {
     match renewal {
         Renewal::Old(_) => {
-            Some("its daemon does not renew its Lease, so it probably cannot write to its API server")
+            Some("its daemon is not renewing its Lease, so it probably cannot write to its API server")
         }
-        _ => lags(object).then_some("its daemon has not processed the latest edit"),
+        _ => lags(object).then_some("its daemon has not processed the latest spec change"),
     }
 }
 
@@ -192,17 +192,14 @@ pub(crate) fn explain(name: &str, status: &MultiClusterStatus, silence: Silence,
     let what = match silence.cause {
         Cause::TakenOver => {
             return format!(
-                "another process takes over the daemon's work for {name}: its status is still that of the one before"
+                "another daemon replica is taking over {name} and has not updated its status yet"
             );
         }
         Cause::Stopped => "was stopped",
-        Cause::Lost { unheard: false } => "is down, or cut off from its API server",
-        Cause::Lost { unheard: true } => "is down, or cut off from its API server and from the others",
+        Cause::Lost { unheard: false } => "is down or cannot reach its API server",
+        Cause::Lost { unheard: true } => "is down, or can reach neither its API server nor the other members",
     };
-    let ago = silence
-        .since
-        .map(|since| format!(" (last sign of life {} ago)", age(now, since)))
-        .unwrap_or_default();
+    let ago = silence.since.map(|since| format!(" (last seen {} ago)", age(now, since))).unwrap_or_default();
     let left = left_behind(status);
     let objects = counted(left, "object");
     let place = match silence.cause {
@@ -210,22 +207,24 @@ pub(crate) fn explain(name: &str, status: &MultiClusterStatus, silence: Silence,
         _ => "there",
     };
     let payload = match (silence.may_lead(status), left) {
-        (true, 0) => format!(". It led and MAY STILL LEAD: its payload may run {place}"),
-        (true, _) => format!(". It led and MAY STILL LEAD: its payload ({objects}) may run {place}"),
+        (true, 0) => format!(". It was the leader and MAY STILL LEAD, so the payload may be running {place}"),
+        (true, _) => format!(
+            ". It was the leader and MAY STILL LEAD, so the payload ({objects}) may be running {place}"
+        ),
         (false, 0) => String::new(),
-        (false, _) => format!("; {objects} of the payload may run there until it is back"),
+        (false, _) => format!("; {objects} of the payload may keep running there until the daemon is back"),
     };
-    format!("the daemon of {name} {what}{ago}: what its status says is old{payload}")
+    format!("the daemon of {name} {what}{ago}, so its status is stale{payload}")
 }
 
 /// What to do about it.
 pub(crate) fn next(silence: Silence, kubectl: &str) -> String {
     match silence.cause {
-        Cause::TakenOver => "Look again in a few seconds".into(),
+        Cause::TakenOver => "Retry in a few seconds".into(),
         Cause::Stopped => start(kubectl),
         Cause::Lost { .. } => {
             format!(
-                "If it runs, mend its network (its log says what it does not reach); if not, start it {}",
+                "Start the daemon, or if it is running, check its log for connection errors. {}",
                 how(kubectl)
             )
         }
@@ -234,12 +233,12 @@ pub(crate) fn next(silence: Silence, kubectl: &str) -> String {
 
 /// How to start a daemon.
 pub(crate) fn start(kubectl: &str) -> String {
-    format!("Start it {}", how(kubectl))
+    format!("Start the daemon. {}", how(kubectl))
 }
 
 /// What has to be typed depends on how it is run.
 fn how(kubectl: &str) -> String {
-    format!("as it ran before. If it is a pod, see: {kubectl} -n {HOME} get pods")
+    format!("If it runs as a pod, find it with: {kubectl} -n {HOME} get pods")
 }
 
 /// Whole seconds: in a table that is drawn anew every second, tenths only flicker.

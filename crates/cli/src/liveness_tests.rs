@@ -142,14 +142,14 @@ fn what_nobody_knows_is_not_called_known() {
     };
     let lost = says(UNHEARD, true);
     assert!(
-        lost.contains("is down, or cut off from its API server and from the others (last sign"),
+        lost.contains("is down, or can reach neither its API server nor the other members (last seen"),
         "{lost}"
     );
-    assert!(lost.contains("MAY STILL LEAD: its payload may run in both clusters"), "{lost}");
-    assert!(says(HEARD, true).contains("is down, or cut off from its API server (last"));
+    assert!(lost.contains("MAY STILL LEAD, so the payload may be running in both clusters"), "{lost}");
+    assert!(says(HEARD, true).contains("is down or cannot reach its API server (last"));
     assert!(!says(UNHEARD, false).contains("MAY"));
     assert!(
         says(Cause::Stopped, true).contains("was stopped") && !says(Cause::Stopped, true).contains("MAY")
     );
-    assert!(says(Cause::TakenOver, true).contains("another process takes over"));
+    assert!(says(Cause::TakenOver, true).contains("another daemon replica is taking over"));
 }

@@ -3,20 +3,16 @@
 use clap::{Arg, ArgAction, ArgMatches};
 use flagship_k8s_api::{HookUrlPattern, Lockdown};
 
-const ACCOUNT: &str = "default-service-account";
+pub(crate) const ACCOUNT: &str = "default-service-account";
+pub(crate) const ACCOUNT_VARIABLE: &str = "FLAGSHIP_DEFAULT_SERVICE_ACCOUNT";
 const HOOK_URL: &str = "allow-hook-url";
 
 pub(crate) fn flags() -> [Arg; 2] {
     [
-        Arg::new(ACCOUNT)
-            .long(ACCOUNT)
-            .env("FLAGSHIP_DEFAULT_SERVICE_ACCOUNT")
-            .value_name("NAME")
-            .value_parser(account)
-            .help(
-                "Apply a payload as this ServiceAccount of its MultiCluster's namespace, unless spec.apply names an \
-                 account or a kubeconfig [default: as the daemon]",
-            ),
+        Arg::new(ACCOUNT).long(ACCOUNT).env(ACCOUNT_VARIABLE).value_name("NAME").value_parser(account).help(
+            "Apply each payload as this ServiceAccount in its MultiCluster's namespace, unless \
+                 spec.apply sets a ServiceAccount or kubeconfig [default: the daemon's own identity]",
+        ),
         Arg::new(HOOK_URL)
             .long(HOOK_URL)
             .env("FLAGSHIP_ALLOW_HOOK_URL")
@@ -25,13 +21,13 @@ pub(crate) fn flags() -> [Arg; 2] {
             .value_delimiter(' ')
             .action(ArgAction::Append)
             .help(
-                "Send hooks only to this URL and the paths below it (in the environment separated by spaces); `none` \
-                 forbids all hooks [default: any URL]",
+                "Allow hooks to call only this URL and paths below it; `none` forbids all hooks. \
+                 Space-separated in the environment variable [default: any URL]",
             ),
     ]
 }
 
-fn account(name: &str) -> Result<String, &'static str> {
+pub(crate) fn account(name: &str) -> Result<String, &'static str> {
     let is_edge = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let is_label = |label: &str| {
         label.starts_with(is_edge)

@@ -48,7 +48,7 @@ pub(crate) fn staying(manifests: &[Manifest]) -> Option<String> {
     let names: Vec<String> = (manifests.iter())
         .filter_map(|manifest| match manifest.stays() {
             Some(_) => Some(name(manifest)),
-            None => claims(manifest).then(|| format!("the claims of {}", name(manifest))),
+            None => claims(manifest).then(|| format!("the PVCs of {}", name(manifest))),
         })
         .collect();
     let more = names.len().saturating_sub(SHOWN);

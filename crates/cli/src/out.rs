@@ -33,7 +33,7 @@ pub(crate) fn print(text: &str) -> Result<(), Stop> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe && REGARDLESS.try_with(|()| ()).is_err() => {
-            Err(Stop::failure(format!("standard output cannot be written: {error}")))
+            Err(Stop::failure(format!("cannot write to standard output: {error}")))
         }
         _ => Ok(()),
     }

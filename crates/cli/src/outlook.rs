@@ -27,39 +27,41 @@ pub(crate) fn outlook<'a>(
         |verdict: String, remedy: &str| Outlook { verdict, remedy: Some(remedy.into()), unfit: Vec::new() };
     let leaders: Vec<&str> = fleet.leaders.iter().map(|leader| leader.member.as_str()).collect();
     if leaders.len() > 1 {
-        let verdict = format!("{} lead at the same time", leaders.join(" and "));
-        return bleak(verdict, "mend the link between them; they then settle it alone");
+        let verdict = format!("split brain: {} lead at the same time", leaders.join(" and "));
+        return bleak(verdict, "restore the network between them; one of them then steps down automatically");
     }
     if let Some(pause) = &fleet.pause {
-        let verdict =
-            format!("nobody would take over: an operator paused the fleet ({})", as_text(&pause.reason));
-        return bleak(verdict, "end the pause: flagship resume");
+        let verdict = format!("no member would take over: the fleet is paused ({})", as_text(&pause.reason));
+        return bleak(verdict, "resume it: flagship resume");
     }
     let Some(leader) = leaders.first().copied().or(fleet.followed.as_deref()) else {
         return bleak(
-            "nobody leads, and nobody takes over".into(),
-            "see what they wait for: flagship status",
+            "the fleet has no leader, and no member is taking over".into(),
+            "see what the members are waiting for: flagship status",
         );
     };
     let status = |name: &str| found(name).map(|(_, status)| status);
     let Some(word) = status(leader) else {
         let verdict = format!(
-            "only the leader, {leader}, knows who would take over, and its cluster was not asked or did not answer"
+            "cannot tell which member would take over: the cluster of the leader, {leader}, is \
+             unreachable or not in --context"
         );
         return bleak(verdict, "find its context: flagship status --discover");
     };
     if let Some(stale) = fleet.members.iter().find_map(|one| one.stale.as_ref()) {
         return bleak(
-            format!("cannot tell who would take over: {stale}"),
-            "retry, then read that daemon's log",
+            format!("cannot tell which member would take over: {stale}"),
+            "retry, and if the status stays stale, check that daemon's log",
         );
     }
     if let Some(serving) = conditions::get(&word.conditions, ConditionType::Serving)
         && serving.status == "True"
         && ["RollingOut", "RolloutStuck"].contains(&serving.reason.as_str())
     {
-        let verdict =
-            format!("the payload might not survive a failover: only its old pods in {leader} serve");
+        let verdict = format!(
+            "the payload might not survive a failover: its rollout in {leader} has not finished, and \
+                 only the old pods are serving"
+        );
         return bleak(verdict, &anchor(&serving.reason));
     }
     let Heirs { mut fit, mut unfit } = heirs((leader, word), status);
@@ -82,7 +84,8 @@ pub(crate) fn outlook<'a>(
         fit.retain(|name| found(name).is_some_and(|(spec, _)| fences(spec)));
         if fit.is_empty() {
             let verdict = format!(
-                "nobody would take over: {leader} could not stop its payload, and no hook is known to fence it"
+                "no member would take over: {leader} would be unable to stop its payload, and no standby \
+                 is known to have a beforePromote hook that fences it"
             );
             return bleak(verdict, &anchor("LeaderCannotStop"));
         }
@@ -93,17 +96,17 @@ pub(crate) fn outlook<'a>(
         }
         (Some(best), None) => (format!("{best} would take over"), None),
         (None, _) if unfit.is_empty() => (
-            "nobody would take over: it knows no other member that may lead".into(),
-            Some("a second cluster has to join the fleet".into()),
+            "no member would take over: no other member is eligible to lead".into(),
+            Some("add a second cluster to the fleet".into()),
         ),
         (None, _) => {
-            ("nobody would take over".into(), Some("another member has to be alive and fit first".into()))
+            ("no member would take over".into(), Some("make at least one standby reachable and healthy".into()))
         }
         (Some(_), Some(lacking)) => (
-            "nobody would take over: no majority of the voters would be left".into(),
+            "no member would take over: the remaining voters would not be a majority".into(),
             Some(match lacking.as_slice() {
-                [] => "a fleet needs three voters for that: docs/witness.md".into(),
-                lacking => format!("bring back {}", lacking.join(", ")),
+                [] => "Quorum mode needs at least three voters to fail over; add a cluster or a witness: docs/witness.md".into(),
+                lacking => format!("bring the missing voters back online: {}", lacking.join(", ")),
             }),
         ),
     };

@@ -20,7 +20,7 @@ const MAX_SEEDS: usize = 64;
 /// The witness's settings. Callsigns hold no white space, so that lists in the environment are separated by it.
 #[derive(Debug, Clone, Args)]
 pub struct WitnessArgs {
-    /// Callsign of a fleet; give it once per fleet (in the environment separated by spaces)
+    /// Callsign of a fleet to vote in; repeat for each fleet. Space-separated in the environment variable
     #[arg(
         long = "callsign",
         env = "FLAGSHIP_CALLSIGN",
@@ -30,7 +30,7 @@ pub struct WitnessArgs {
         value_delimiter = ' '
     )]
     pub callsigns: Vec<Callsign>,
-    /// Where members of the fleet can be dialled: HOST[:PORT],…; of one fleet among several: CALLSIGN=HOST[:PORT],… (in the environment separated by spaces). Not needed if members dial the witness; the ones it met are remembered
+    /// Addresses of the fleet's members, as HOST[:PORT],… or, with several fleets, CALLSIGN=HOST[:PORT],… Not needed if the members connect to the witness; it remembers their addresses. Space-separated in the environment variable
     #[arg(
         long = "fleet",
         env = "FLAGSHIP_FLEET",
@@ -38,25 +38,25 @@ pub struct WitnessArgs {
         value_delimiter = ' '
     )]
     pub seeds: Vec<OfFleet<Seeds>>,
-    /// The witness's name as a member, needed if its certificates have more than one for the fleet; in one fleet among several: CALLSIGN=NAME [default: the name in the certificate]
+    /// The witness's member name, needed if its certificates have several for the fleet. With several fleets, use CALLSIGN=NAME [default: the name in the certificate]
     #[arg(long = "name", env = "FLAGSHIP_NAME", value_name = "[CALLSIGN=]NAME", value_delimiter = ' ')]
     pub names: Vec<OfFleet<MemberName>>,
-    /// Vouch for a witness that lost its record of votes: [CALLSIGN=]NUMBER, the number that its log names. Says nothing about any later record
+    /// Allow a witness that lost its voting record to vote again. NUMBER is printed in its log, and covers only this loss
     #[arg(long = "admit", env = "FLAGSHIP_ADMIT", value_name = "[CALLSIGN=]NUMBER", value_delimiter = ' ')]
     pub admit: Vec<OfFleet<u64>>,
-    /// Where members connect, for all fleets
+    /// Address to listen on for members of all fleets
     #[arg(long, env = "FLAGSHIP_LISTEN", value_name = "ADDRESS", default_value = ":9990", value_parser = listen)]
     pub listen: SocketAddr,
-    /// Where members can dial this witness, HOST[:PORT]; they are told. Without it they need it in spec.fleet, or wait until it dials them
+    /// Address (HOST[:PORT]) to advertise to members. Without it, list the witness in their spec.fleet, or they wait for it to connect
     #[arg(long, env = "FLAGSHIP_SERVICE_ADDRESS", value_name = "ADDRESS", value_parser = address)]
     pub service_address: Option<PeerAddress>,
-    /// Directory of its own, for what it voted. It must survive restarts of the machine, and must not be restored from a backup
+    /// Dedicated directory for the voting records. It must survive reboots, and must never be restored from a backup
     #[arg(long, env = "FLAGSHIP_STATE_DIR", value_name = "DIR", default_value = "/var/lib/flagship-witness")]
     pub state_dir: PathBuf,
-    /// How often it shows that it lives, as spec.membership.beatInterval of the members; 100ms to 10s
+    /// Heartbeat interval, like the members' spec.membership.beatInterval; 100ms to 10s
     #[arg(long, env = "FLAGSHIP_BEAT_INTERVAL", value_name = "DURATION", default_value = "1s", value_parser = beat_interval)]
     pub beat_interval: Duration,
-    /// The least silence after which it suspects a member that it alone watches, as spec.membership.silenceFloor of the members; 100ms to 10m
+    /// Minimum time without a heartbeat before suspecting a member that only this witness monitors, like the members' spec.membership.silenceFloor; 100ms to 10m
     #[arg(long, env = "FLAGSHIP_SILENCE_FLOOR", value_name = "DURATION", default_value = "3s", value_parser = silence_floor)]
     pub silence_floor: Duration,
     /// What it shares with other processes.
@@ -123,15 +123,15 @@ pub(crate) fn address(text: &str) -> Result<PeerAddress, String> {
 
 fn listen(text: &str) -> Result<SocketAddr, String> {
     let BindAddress(address) = text.parse().map_err(|error: BindAddressError| error.to_string())?;
-    address.ok_or_else(|| "members have to reach it: write :PORT or IP:PORT".into())
+    address.ok_or_else(|| "the witness must listen for members: expected :PORT or IP:PORT".into())
 }
 
 fn beat_interval(text: &str) -> Result<Duration, String> {
-    within(text, Duration::from_millis(100), Duration::from_secs(10), "from 100ms to 10s")
+    within(text, Duration::from_millis(100), Duration::from_secs(10), "must be from 100ms to 10s")
 }
 
 fn silence_floor(text: &str) -> Result<Duration, String> {
-    within(text, Duration::from_millis(100), Duration::from_secs(600), "from 100ms to 10m")
+    within(text, Duration::from_millis(100), Duration::from_secs(600), "must be from 100ms to 10m")
 }
 
 fn within(text: &str, least: Duration, most: Duration, range: &str) -> Result<Duration, String> {
@@ -144,7 +144,7 @@ impl WitnessArgs {
     pub fn fleets(&self) -> Result<Vec<WitnessFleet>, Stop> {
         let mut seen = BTreeSet::new();
         if let Some(twice) = self.callsigns.iter().find(|callsign| !seen.insert(*callsign)) {
-            return Err(usage(format!("--callsign {twice} is given twice: once per fleet")));
+            return Err(usage(format!("--callsign {twice} is given twice: pass each fleet once")));
         }
         let mut fleets: Vec<_> = self
             .callsigns
@@ -162,7 +162,8 @@ impl WitnessArgs {
             if fleet.seeds.len() > MAX_SEEDS {
                 let callsign = &fleet.callsign;
                 return Err(usage(format!(
-                    "--fleet: more than {MAX_SEEDS} addresses for fleet {callsign}; a few are enough"
+                    "--fleet: more than {MAX_SEEDS} addresses for fleet {callsign}; list only a few, the \
+                     other members are discovered"
                 )));
             }
         }
@@ -171,7 +172,7 @@ impl WitnessArgs {
             if let Some(other) = fleet.name.replace(name.clone()) {
                 let callsign = &fleet.callsign;
                 return Err(usage(format!(
-                    "--name: both {other} and {name} for fleet {callsign}; it has one name there"
+                    "--name: both {other} and {name} are given for fleet {callsign}; pass only one"
                 )));
             }
         }
@@ -195,13 +196,13 @@ fn find<'a>(
 ) -> Result<&'a mut WitnessFleet, Stop> {
     match (callsign, fleets) {
         (None, [only]) => Ok(only),
-        (None, []) => Err(usage(format!("{flag}: there is no --callsign that it could be for"))),
+        (None, []) => Err(usage(format!("{flag} requires --callsign"))),
         (None, _) => {
-            Err(usage(format!("{flag}: there is more than one --callsign, so write CALLSIGN={value}")))
+            Err(usage(format!("{flag} is ambiguous with more than one --callsign: use CALLSIGN={value}")))
         }
         (Some(callsign), fleets) => {
             let found = fleets.iter_mut().find(|fleet| fleet.callsign == *callsign);
-            found.ok_or_else(|| usage(format!("{flag} {callsign}=…: there is no --callsign {callsign}")))
+            found.ok_or_else(|| usage(format!("{flag} {callsign}=… requires --callsign {callsign}")))
         }
     }
 }
@@ -286,15 +287,15 @@ mod tests {
         for (args, said) in [
             (&[][..], "--callsign <CALLSIGN>"),
             (&["--callsign=a", "--callsign=a"], "given twice"),
-            (&["--callsign=a", "--callsign=b", "--fleet=h1"], "write CALLSIGN=HOST:PORT"),
-            (&["--callsign=a", "--callsign=b", "--name=w"], "write CALLSIGN=NAME"),
-            (&["--callsign=a", "--fleet=b=h1"], "there is no --callsign b"),
+            (&["--callsign=a", "--callsign=b", "--fleet=h1"], "use CALLSIGN=HOST:PORT"),
+            (&["--callsign=a", "--callsign=b", "--name=w"], "use CALLSIGN=NAME"),
+            (&["--callsign=a", "--fleet=b=h1"], "requires --callsign b"),
             (&["--callsign=a", "--name=v", "--name=w"], "both v and w"),
             (&["--callsign=a", "--name=V"], "lower-case"),
             (&["--callsign=a", "--fleet=h1:0"], "not a number from 1 to 65535"),
             (&["--callsign=a", "--fleet=h1,"], "address is empty"),
-            (&["--callsign=a", "--listen=9990"], "write :PORT"),
-            (&["--callsign=a", "--listen=0"], "members have to reach it"),
+            (&["--callsign=a", "--listen=9990"], "expected :PORT"),
+            (&["--callsign=a", "--listen=0"], "must listen for members"),
             (&["--callsign=a", "--beat-interval=1m"], "from 100ms to 10s"),
             (&["--callsign=a", "--silence-floor=0s"], "from 100ms to 10m"),
         ] {

@@ -7,9 +7,7 @@ use flagship_pki::{CertificateReport, SecretSettings, is_issued_by, read_authori
 use flagship_types::{Callsign, ClusterIdentity, MemberIdentity, MemberName, TlsNames, TrustDomain};
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Secret, Volume};
-use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
 use super::objects::Located;
@@ -149,15 +147,15 @@ pub(crate) fn from_directory(dir: &Path) -> (Vec<Material>, Vec<Finding>) {
         }
     }
     if found.is_empty() && findings.is_empty() {
-        let message = format!("{}: no {CERTIFICATE} in it or below", dir.display());
+        let message =
+            format!("{}: no {CERTIFICATE} found in this directory or its subdirectories", dir.display());
         findings.push(Finding::fail(Topic::Certificates, message, MAKE));
     }
     (found, findings)
 }
 
 /// Never `pki init`: a second authority makes a second fleet, and that a second payload.
-const MAKE: &str =
-    "take them from the directory that has the fleet's ca.key (docs/troubleshooting.md#nocertificate)";
+const MAKE: &str = "use the certificates from the directory that holds the fleet's ca.key (docs/troubleshooting.md#nocertificate)";
 
 /// Where the fleet's authority is taken to be: in the directory given if it has one, else where the manual puts it.
 pub(crate) fn authority_directory(given: Option<&Path>) -> &Path {
@@ -168,7 +166,7 @@ fn unreadable(origin: &str, why: &str) -> Finding {
     Finding::fail(
         Topic::Certificates,
         format!("{origin}: {why}"),
-        format!("{CA}, {CERTIFICATE} and {KEY} belong there; {MAKE}"),
+        format!("it must contain {CA}, {CERTIFICATE} and {KEY}; {MAKE}"),
     )
 }
 
@@ -219,28 +217,24 @@ pub(crate) async fn from_secret(
 /// Whether the daemon of this account, `NAMESPACE:NAME`, mounts no Secret: a sidecar or a driver brings its certificates.
 /// That it runs would not tell, as it keeps those of a Secret that was deleted.
 pub(crate) async fn needs_no_secret(cluster: &Cluster, account: &str) -> bool {
-    let Some((namespace, account)) = account.split_once(':') else { return false };
-    let api: Api<Deployment> = Api::namespaced(cluster.client.clone(), namespace);
-    let Ok(deployments) = cluster.call(api.list(&ListParams::default())).await else { return false };
     let is_secret = |volume: &Volume| {
         let mut sources = volume.projected.iter().flat_map(|projected| projected.sources.iter().flatten());
         volume.secret.is_some() || sources.any(|source| source.secret.is_some())
     };
-    let mut pods = deployments.into_iter().filter_map(|deployment| deployment.spec.template.spec);
-    let daemon = pods.find(|pod| pod.service_account_name.as_deref() == Some(account));
+    let daemon = super::daemon::pod(cluster, account).await;
     daemon.and_then(|pod| pod.volumes).is_some_and(|volumes| !volumes.iter().any(is_secret))
 }
 
 fn not_allowed(cluster: &Cluster, namespace: &str, name: &str, error: &ClusterError) -> Finding {
-    let message = format!("{}: Secret {namespace}/{name} could not be read: {error}", cluster.context);
-    Finding::warn(Topic::Certificates, message, "give the certificates with --tls-dir DIR")
+    let message = format!("{}: cannot read Secret {namespace}/{name}: {error}", cluster.context);
+    Finding::warn(Topic::Certificates, message, "pass the certificates with --tls-dir DIR")
 }
 
 fn read_secret(cluster: &Cluster, namespace: &str, name: &str, secret: Secret) -> Result<Material, Finding> {
     let origin = format!("{}: Secret {namespace}/{name}", cluster.context);
     let advice = secret.annotations().get("cert-manager.io/certificate-name").map(|name| {
         format!(
-            "cert-manager issues it: {} -n {namespace} describe certificate {}",
+            "cert-manager issues it, so check its Certificate: {} -n {namespace} describe certificate {}",
             cluster.kubectl,
             quoted(name)
         )
@@ -248,7 +242,9 @@ fn read_secret(cluster: &Cluster, namespace: &str, name: &str, secret: Secret) -
     let mut data = secret.data.unwrap_or_default();
     let also = data.remove(TlsNames::ALSO_TRUSTED).unwrap_or_default().0;
     let mut take = |key: &str| {
-        data.remove(key).map(|value| value.0).ok_or_else(|| unreadable(&origin, &format!("has no key {key}")))
+        data.remove(key)
+            .map(|value| value.0)
+            .ok_or_else(|| unreadable(&origin, &format!("the key {key} is missing")))
     };
     let (authorities, certificate, key) = (take(CA)?, take(CERTIFICATE)?, take(KEY)?);
     let read_at = Timestamp::now();
@@ -311,8 +307,11 @@ fn missing(object: &Located, materials: &[Material], pki: &Path) -> Finding {
     let (member, callsign, context) = (&object.name, object.callsign(), &object.context);
     if is_scoped(callsign) {
         let pki = ca_directory(callsign, pki);
-        let hint =
-            format!("{} && {}", issue(callsign, member, pki), put(&object.cluster, "apply", member, pki));
+        let hint = format!(
+            "issue and apply one: {} && {}",
+            issue(callsign, member, pki),
+            put(&object.cluster, "apply", member, pki)
+        );
         return Finding::fail(
             Topic::Certificates,
             format!("{context}: no certificate found for cluster {member}"),
@@ -327,14 +326,14 @@ fn missing(object: &Located, materials: &[Material], pki: &Path) -> Finding {
         Some(other) => {
             let reason = if other.callsign.as_str() == callsign { "WrongCluster" } else { "WrongCallsign" };
             format!(
-                "the one there is for member {} of fleet {}: {}",
+                "the existing Secret is for member {} of fleet {}, which may still need it; do not overwrite it: {}",
                 other.member,
                 other.callsign,
                 anchor(reason)
             )
         }
         None => format!(
-            "{} && {}",
+            "issue and apply one: {} && {}",
             issue(callsign, member, pki),
             put(&object.cluster, "create --save-config", member, pki)
         ),
@@ -350,7 +349,7 @@ fn judge(material: &Material, pki: &Path) -> Vec<Finding> {
             let message = format!("{}: {warning}", material.origin);
             let expires_later = index == 0 && report.is_due_for_renewal(now);
             let hint = match report.is_authority && material.advice.is_none() {
-                true => "the fleet needs a new authority: docs/operations.md#replace-the-authority".into(),
+                true => "replace the fleet's CA: docs/operations.md#replace-the-authority".into(),
                 false => renewal(material, pki),
             };
             findings.push(match expires_later {
@@ -401,13 +400,16 @@ fn renewal(material: &Material, pki: &Path) -> String {
     let (member, pki) = (member.as_str(), ca_directory(fleet, pki));
     let issue = issue(fleet, member, pki);
     let Some(Place { kubectl, namespace, name, .. }) = &material.secret else {
-        return format!("{issue}; then give its daemon the files of {}", pki.join(member).display());
+        return format!(
+            "reissue it: {issue}; then copy the files in {} to that daemon's --tls-dir",
+            pki.join(member).display()
+        );
     };
     let usual = if is_scoped(fleet) { SecretSettings::for_cluster() } else { SecretSettings::default() };
     let is_usual = usual == SecretSettings { namespace: namespace.clone(), name: name.clone() };
     let place =
         if is_usual { String::new() } else { format!(" --namespace {namespace} --secret-name {name}") };
-    format!("{issue}{place} && {}", put(kubectl, "apply", member, pki))
+    format!("reissue and apply it: {issue}{place} && {}", put(kubectl, "apply", member, pki))
 }
 
 /// A shared root does not help members of two trust domains: they refuse each other after the handshake.
@@ -417,7 +419,7 @@ fn trust_domains(materials: &[Material]) -> impl Iterator<Item = Finding> {
         let (_, first_domain, first) = holders().find(|(other, ..)| *other == fleet)?;
         (first_domain != domain).then(|| {
             let message = format!(
-                "{first} is of trust domain {first_domain}, {name} of {domain}: they refuse each other"
+                "{first} is in trust domain {first_domain} but {name} is in {domain}, so they reject each other"
             );
             Finding::fail(
                 Topic::Certificates,
@@ -442,22 +444,22 @@ fn authorities(materials: &[Material], objects: &[Located], pki: &Path) -> Vec<F
             |other: &&&Material| other.fleet() == one.fleet() && !(other.trusts(one) && one.trusts(other));
         let kept = materials[..at].iter().find(is_foreign)?;
         if let Some((ahead, behind)) = [(kept, one), (one, kept)].into_iter().find(|(a, b)| a.trusts(b)) {
-            let message = format!("{} does not trust the authority of {}", behind.origin, ahead.origin);
-            let hint = "everybody has to trust both first: docs/operations.md#replace-the-authority";
+            let message = format!("{} does not trust the CA of {}", behind.origin, ahead.origin);
+            let hint = "make every member trust both CAs first: docs/operations.md#replace-the-authority";
             return Some(Finding::fail(Topic::Certificates, message, hint));
         }
-        let message = format!("{} and {} have no authority in common", kept.origin, one.origin);
+        let message = format!("{} and {} have no CA in common", kept.origin, one.origin);
         let hint = match one.advice.is_some() || is_issued_by(&kept.certificate, &at_hand) {
             _ if !leads(kept)
                 || materials
                     .iter()
                     .any(|other| leads(other) && other.fleet() == one.fleet() && !is_foreign(&other)) =>
             {
-                format!("choose the authority to keep: {}", anchor("ForeignAuthority"))
+                format!("choose which CA to keep: {}", anchor("ForeignAuthority"))
             }
             true => renewal(one, pki),
             false => format!(
-                "issue the second anew in the directory that the first came from, which {} is not: {}",
+                "reissue the second certificate with the CA of the first, which is not the one in {}: {}",
                 pki.display(),
                 anchor("ForeignAuthority")
             ),

@@ -21,8 +21,12 @@ pub(crate) struct Offset {
 /// Asks one cluster for the time.
 pub(crate) async fn measure(cluster: &Cluster) -> Result<Offset, Finding> {
     let failed = |why: String| {
-        let message = format!("{}: the API server's time is not known: {why}", cluster.context);
-        Finding::warn(Topic::Clocks, message, format!("{} get --raw /version -v 8", cluster.kubectl))
+        let message = format!("{}: cannot read the API server's clock: {why}", cluster.context);
+        Finding::warn(
+            Topic::Clocks,
+            message,
+            format!("inspect its Date header: {} get --raw /version -v 8", cluster.kubectl),
+        )
     };
     let request =
         http::Request::get("/version").body(Body::empty()).map_err(|error| failed(error.to_string()))?;
@@ -48,15 +52,15 @@ pub(crate) fn compare(offsets: &[Offset]) -> Vec<Finding> {
         return findings;
     };
     let apart = most.seconds - least.seconds;
-    let hint = "timedatectl status on the nodes: all should be synchronised by NTP";
+    let hint = "synchronize the nodes' clocks with NTP (check with timedatectl status)";
     if offsets.len() > 1 {
-        let message = format!("{} is {apart}s ahead of {}", most.context, least.context);
+        let message = format!("clock skew: {} is {apart}s ahead of {}", most.context, least.context);
         findings.push(match apart {
             FAIL_SECONDS.. => Finding::fail(Topic::Clocks, message, hint),
             WARN_SECONDS.. => Finding::warn(Topic::Clocks, message, hint),
             _ => Finding::ok(
                 Topic::Clocks,
-                format!("{} clusters agree to within {WARN_SECONDS}s", offsets.len()),
+                format!("the clocks of {} clusters agree to within {WARN_SECONDS}s", offsets.len()),
             ),
         });
     }
@@ -64,10 +68,15 @@ pub(crate) fn compare(offsets: &[Offset]) -> Vec<Finding> {
         offsets.iter().filter(|offset| offset.seconds.abs() >= WARN_SECONDS && apart < WARN_SECONDS).take(1)
     {
         let message = format!(
-            "this machine is {}s off the clusters: ages in flagship status are wrong by that",
+            "this machine's clock differs from the clusters' by {}s, so the ages in flagship status are \
+             off by that much",
             offset.seconds.abs()
         );
-        findings.push(Finding::warn(Topic::Clocks, message, "timedatectl status on this machine"));
+        findings.push(Finding::warn(
+            Topic::Clocks,
+            message,
+            "synchronize this machine's clock with NTP (check with timedatectl status)",
+        ));
     }
     findings
 }

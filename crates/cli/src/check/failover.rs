@@ -12,8 +12,12 @@ use crate::workloads;
 
 pub(crate) fn check(objects: &[Located], hints: &Hints) -> Vec<Finding> {
     if objects.is_empty() {
-        let message = "no member was found, so nobody would take over";
-        return vec![Finding::fail(Topic::Failover, message, "look everywhere: flagship status --discover")];
+        let message = "no MultiCluster found, so no member would take over";
+        return vec![Finding::fail(
+            Topic::Failover,
+            message,
+            "search all contexts and namespaces: flagship status --discover",
+        )];
     }
     let answers: Vec<Answer> = (objects.iter())
         .map(|one| Answer {
@@ -39,22 +43,26 @@ fn fleet(view: &FleetView, members: &[&Located]) -> Vec<Finding> {
         findings.push(Finding::fail(
             Topic::Failover,
             said(alarm),
-            "see the cause above; what each mode allows: docs/guarantees.md",
+            "fix the cause that the other findings report; docs/guarantees.md explains what each mode guarantees",
         ));
     }
     let unasked: Vec<&str> =
         view.members.iter().filter(|one| one.is_unasked()).map(|one| one.member.as_str()).collect();
     if !unasked.is_empty() {
-        let message = said(&format!("not checked, as known from the others only: {}", unasked.join(", ")));
+        let message = said(&format!(
+            "members not checked, because their MultiClusters were not found in the selected clusters: {}",
+            unasked.join(", ")
+        ));
         findings.push(Finding::warn(
             Topic::Failover,
             message,
-            "if a context is missing: flagship status --discover",
+            "find their contexts, and add them to --context: flagship status --discover",
         ));
     }
     for caveat in view.caveats() {
         let message = said(caveat);
-        let hint = "this needs permission to list Leases in the daemon's namespace; with many fleets, check one namespace at a time";
+        let hint = "you need permission to list Leases in the daemon's namespace; with many fleets, check one \
+             namespace at a time";
         findings.push(Finding::warn(Topic::Failover, message, hint));
     }
     // Of two objects with one name, the one that leads.
@@ -66,8 +74,8 @@ fn fleet(view: &FleetView, members: &[&Located]) -> Vec<Finding> {
     };
     let Outlook { verdict, remedy, unfit } = outlook(view, found);
     findings.extend(unfit.iter().map(|unfit| {
-        let message = said(&format!("a member could not take the lead: {}", unfit.seen));
-        Finding::warn(Topic::Failover, message, "flagship explain")
+        let message = said(&format!("a standby cannot take over: {}", unfit.seen));
+        Finding::warn(Topic::Failover, message, "see why: flagship explain")
     }));
     findings.push(match remedy {
         None => Finding::ok(Topic::Failover, said(&verdict)),
@@ -84,10 +92,11 @@ fn mode(view: &FleetView, members: &[&Located]) -> &'static str {
     };
     match quorum {
         true => {
-            "mode Quorum: never two leaders; without a majority of the voters the payload stops (docs/guarantees.md)"
+            "Quorum mode: there are never two leaders; the payload stops if a majority of the voters is \
+             unreachable (docs/guarantees.md)"
         }
         false => {
-            "mode Availability: clusters that are cut off from each other both run the payload (docs/guarantees.md)"
+            "Availability mode: during a network partition, the payload runs on both sides (docs/guarantees.md)"
         }
     }
 }

@@ -64,11 +64,11 @@ fn a_sound_fleet_has_its_mode_its_heir_and_no_warning() {
                     json!({"beforePromote": {"url": "https://fence.invalid", "failurePolicy": "Fail"}});
                 f[0].object.spec.hooks = serde_json::from_value(hooks).unwrap();
             },
-            "mode Quorum: ",
+            "Quorum mode: ",
         ),
-        (|_| {}, "mode Availability: "),
-        (|f| with_witness(&mut f[1], "Alive"), "mode Quorum: "),
-        (|f| not_ready(&mut f[1], Some(5)), "mode Availability: "),
+        (|_| {}, "Availability mode: "),
+        (|f| with_witness(&mut f[1], "Alive"), "Quorum mode: "),
+        (|f| not_ready(&mut f[1], Some(5)), "Availability mode: "),
     ];
     for (change, mode) in table {
         let findings = after(change);
@@ -81,18 +81,24 @@ fn a_sound_fleet_has_its_mode_its_heir_and_no_warning() {
 #[test]
 fn it_fails_unless_the_payload_runs_once_and_somebody_would_take_over() {
     let table: [(Change, &str); 12] = [
-        (|f| says(&mut f[1], "SplitBrainProtected", "CannotStop"), "could not stop its payload"),
-        (Vec::clear, "no member was found"),
-        (|f| status(&mut f[1]).members.clear(), "it knows no other member"),
-        (|f| status(&mut f[1]).members[0].state = "Down".into(), "nobody would take over"),
-        (|f| with_witness(&mut f[1], "Down"), "no majority of the voters would be left"),
+        (|f| says(&mut f[1], "SplitBrainProtected", "CannotStop"), "would be unable to stop its payload"),
+        (Vec::clear, "no MultiCluster found"),
+        (|f| status(&mut f[1]).members.clear(), "no other member is eligible"),
+        (|f| status(&mut f[1]).members[0].state = "Down".into(), "no member would take over"),
+        (|f| with_witness(&mut f[1], "Down"), "the remaining voters would not be a majority"),
         (|f| status(&mut f[0]).leading = true, "newyork and sheffield lead at the same time"),
-        (|f| status(&mut f[0]).leading = true, "THE PAYLOAD RUNS TWICE: in newyork and sheffield"),
-        (|f| holds_payload(&mut f[0]), "THE PAYLOAD MAY RUN TWICE"),
-        (|f| status(&mut f[1]).leading = false, "THE PAYLOAD RUNS NOWHERE: nobody leads"),
-        (|f| says(&mut f[1], "PayloadApplied", "NotYet"), "THE PAYLOAD RUNS NOWHERE: sheffield leads"),
-        (|f| not_ready(&mut f[1], None), "THE PAYLOAD IS READY NOWHERE"),
-        (|f| status(&mut f[0]).leader = f.pop().map(|leader| leader.name), "its cluster was not asked"),
+        (|f| status(&mut f[0]).leading = true, "THE PAYLOAD IS RUNNING TWICE: in newyork and sheffield"),
+        (|f| holds_payload(&mut f[0]), "THE PAYLOAD MAY BE RUNNING TWICE"),
+        (|f| status(&mut f[1]).leading = false, "THE PAYLOAD IS NOT RUNNING: the fleet has no leader"),
+        (
+            |f| says(&mut f[1], "PayloadApplied", "NotYet"),
+            "THE PAYLOAD IS NOT RUNNING: the leader, sheffield,",
+        ),
+        (|f| not_ready(&mut f[1], None), "THE PAYLOAD IS NOT READY"),
+        (
+            |f| status(&mut f[0]).leader = f.pop().map(|leader| leader.name),
+            "is unreachable or not in --context",
+        ),
     ];
     for (change, said) in table {
         let findings = after(change);
@@ -112,5 +118,5 @@ fn the_way_out_of_a_pause_names_the_contexts_and_one_of_several_fleets() {
         status(&mut fleet[1]).configuration = Some(ConfigurationStatus { pause, ..Default::default() });
     });
     let hint = findings.last().unwrap().hint.as_deref();
-    assert_eq!(hint, Some("end the pause: flagship resume --context a,b --fleet federation"));
+    assert_eq!(hint, Some("resume it: flagship resume --context a,b --fleet federation"));
 }

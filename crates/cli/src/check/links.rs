@@ -48,10 +48,11 @@ pub(crate) fn by_status(objects: &[Located]) -> Vec<Finding> {
             let seen = status.and_then(|status| status.members.iter().find(|member| member.name == to.name));
             let message = match seen.map(|member| member.state.as_str()) {
                 Some("Alive") => {
-                    findings.push(Finding::ok(Topic::Links, format!("{} hears {}", from.name, to.name)));
+                    findings
+                        .push(Finding::ok(Topic::Links, format!("{} sees {} as Alive", from.name, to.name)));
                     continue;
                 }
-                Some(state) => format!("{} holds {} {state}", from.name, to.name),
+                Some(state) => format!("{} sees {} as {state}", from.name, to.name),
                 None if from.forgot(to) => {
                     findings.push(forgotten_and_alive(from, to));
                     continue;
@@ -60,14 +61,14 @@ pub(crate) fn by_status(objects: &[Located]) -> Vec<Finding> {
                     unlisted += 1;
                     continue;
                 }
-                None => format!("{} has never heard {}", from.name, to.name),
+                None => format!("{} has never heard from {}", from.name, to.name),
             };
             let hint = match to.silence(objects) {
                 Some(_) => {
-                    format!("see the daemon of {} under objects, above", to.name)
+                    format!("fix the daemon of {} first (see its finding under \"objects\")", to.name)
                 }
                 None if from.knows_why_it_is_apart() || to.knows_why_it_is_apart() => {
-                    "the cause stands under objects, above".into()
+                    "fix the cause reported under \"objects\" first".into()
                 }
                 None => trace(from, to),
             };
@@ -83,10 +84,11 @@ pub(crate) fn by_status(objects: &[Located]) -> Vec<Finding> {
 fn forgotten_and_alive(from: &Located, to: &Located) -> Finding {
     Finding::fail(
         Topic::Links,
-        format!("{} was told to forget {}, whose daemon runs", from.name, to.name),
+        format!("{} was told to forget {}, but that member's daemon is still running", from.name, to.name),
         format!(
-            "{} is a member for it again as soon as one of the two reaches the other, which is tried every few seconds. If it \
-             does not come to that: {}. If {} is to be gone, delete its object: {}",
+            "{} rejoins automatically once the two can connect; they retry every few seconds. If it does \
+             not rejoin: {}. To remove {} permanently, delete its MultiCluster, which stops any payload \
+             it runs: {}",
             to.name,
             trace(from, to),
             to.name,
@@ -100,7 +102,8 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     let status = from.object.status.as_ref()?;
     let counts = status.member_counts.as_ref().filter(|_| unlisted > 0)?;
     let message = format!(
-        "{} counts {} members, {} of them alive; its list has room for {}, and {unlisted} with objects are not in it",
+        "{} knows {} members, {} of them alive; its status lists only {}, which leaves out {unlisted} of \
+         the MultiClusters found",
         from.name,
         counts.all(),
         counts.alive,
@@ -108,7 +111,7 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     );
     let hint = || {
         format!(
-            "what the unlisted ones say of themselves: flagship status; what {} says: {}",
+            "see each member's own status: flagship status; see the view of {}: {}",
             from.name,
             from.command("describe")
         )
@@ -120,10 +123,10 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
         i64::try_from(listed_unwell).is_ok_and(|listed| counts.alive.saturating_add(listed) >= counts.all());
     Some(match (never_heard, all_else_well) {
         (true, _) => {
-            Finding::fail(Topic::Links, format!("{message}: it has never heard some of these"), hint())
+            Finding::fail(Topic::Links, format!("{message}; it has never heard from some of those"), hint())
         }
         (false, false) => {
-            Finding::warn(Topic::Links, format!("{message}: some of these are not alive for it"), hint())
+            Finding::warn(Topic::Links, format!("{message}; it does not see all of those as Alive"), hint())
         }
         (false, true) => Finding::ok(Topic::Links, message),
     })
@@ -139,13 +142,12 @@ fn witnesses(from: &Located, objects: &[Located]) -> Vec<Finding> {
         is_witness && row.state != "Left" && !has_object(&row.name)
     });
     let judge = |row: &MemberStatus| match row.state.as_str() {
-        "Alive" => Finding::ok(Topic::Links, format!("{} hears the witness {}", from.name, row.name)),
+        "Alive" => Finding::ok(Topic::Links, format!("{} sees witness {} as Alive", from.name, row.name)),
         state => Finding::fail(
             Topic::Links,
-            format!("{} holds the witness {} {state}", from.name, row.name),
+            format!("{} sees witness {} as {state}", from.name, row.name),
             format!(
-                "where flagship witness runs: its log (journalctl -u flagship-witness) says what it is linked with; what {} \
-                 says: {}",
+                "check the witness's log on its host (journalctl -u flagship-witness), and the conditions of {}: {}",
                 from.name,
                 from.command("describe")
             ),
@@ -159,8 +161,8 @@ fn trace(from: &Located, to: &Located) -> String {
     let address = to.object.located_settings().ok().and_then(|settings| settings.advertised);
     match address {
         Some(address) => format!(
-            "on the machine (or a node of {}) where the daemon of {} runs: nc -vz -w 3 {} {}; what that daemon \
-             says: {}",
+            "test the connection from a node of {} or the host where the daemon of {} runs: nc -vz -w 3 \
+             {} {}; also check that member's conditions: {}",
             from.context,
             from.name,
             address.host(),
@@ -168,7 +170,7 @@ fn trace(from: &Located, to: &Located) -> String {
             from.command("describe")
         ),
         None => format!(
-            "{} has no serviceAddress, so only it can dial; what it says: {}",
+            "{} has no spec.serviceAddress, so it can only connect outbound; check its conditions: {}",
             to.name,
             to.command("describe")
         ),
@@ -238,7 +240,7 @@ async fn dial(object: &Located, address: &PeerAddress, material: Option<&Materia
     let stream = match tokio::time::timeout(DIAL_TIMEOUT, connect).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return Dialled::Unreached(error.to_string()),
-        Err(_) => return Dialled::Unreached("no answer".into()),
+        Err(_) => return Dialled::Unreached("connection timed out".into()),
     };
     let Some(material) = material else { return Dialled::Connected };
     match tokio::time::timeout(DIAL_TIMEOUT, Box::pin(handshake(stream, object, material))).await {
@@ -251,34 +253,42 @@ async fn dial(object: &Located, address: &PeerAddress, material: Option<&Materia
 fn finding(object: &Located, address: &PeerAddress, dialled: Dialled) -> Finding {
     let name = &object.name;
     let refused = |why: &str| {
-        let message = format!("{name}: {address} answers from here, but TLS fails: {why}");
-        let hint = format!("the other side says why in: {}", object.command("describe"));
+        let message = format!("{name}: {address} is reachable from this machine, but TLS fails: {why}");
+        let hint =
+            format!("see the member's conditions and Events for the cause: {}", object.command("describe"));
         Finding::fail(Topic::Links, message, hint)
     };
     match dialled {
         Dialled::Unreached(why) => not_from_here(name, address, &why),
         Dialled::Connected => {
             let message = format!(
-                "{name}: {address} answers from here (TCP only, there is no certificate to go on with)"
+                "{name}: {address} is reachable from this machine (TCP only: no client certificate was \
+                 found to test TLS with)"
             );
-            Finding::warn(Topic::Links, message, "give certificates with --tls-dir DIR")
+            Finding::warn(Topic::Links, message, "pass the certificates with --tls-dir DIR")
         }
-        Dialled::Silent => refused("no handshake in time"),
+        Dialled::Silent => refused("handshake timed out"),
         Dialled::Refused(why) => refused(&why),
         Dialled::Verified => Finding::ok(
             Topic::Links,
-            format!("{name}: {address} answers from here as {name}, over mutual TLS"),
+            format!(
+                "{name}: {address} is reachable from this machine and authenticates as {name} over mutual TLS"
+            ),
         ),
     }
 }
 
 /// Says nothing about the clusters themselves: their network may well reach what this machine does not.
 fn not_from_here(name: &str, address: &PeerAddress, why: &str) -> Finding {
-    let message = format!("{name}: {address} is not reached from this machine: {why}");
+    let message = format!("{name}: {address} is unreachable from this machine: {why}");
     Finding::warn(
         Topic::Links,
         message,
-        format!("nc -vz -w 3 {} {}; only the members need to reach it", address.host(), address.port()),
+        format!(
+            "only the other members need to reach it, so test from one of their networks: nc -vz -w 3 {} {}",
+            address.host(),
+            address.port()
+        ),
     )
 }
 
@@ -289,7 +299,7 @@ async fn handshake(stream: TcpStream, object: &Located, material: &Material) -> 
     let mut stream = connector.connect(server, stream).await.map_err(|error| error.to_string())?;
     let mut byte = [0];
     match tokio::time::timeout(VERDICT_TIMEOUT, stream.read(&mut byte)).await {
-        Ok(Err(error)) => Err(format!("our certificate ({}) was refused: {error}", material.origin)),
+        Ok(Err(error)) => Err(format!("the client certificate ({}) was rejected: {error}", material.origin)),
         _ => Ok(()),
     }
 }
@@ -308,7 +318,7 @@ pub(crate) fn key_fits(material: &Material) -> Result<(), String> {
         .map_err(|error| error.to_string())?;
     match certified.keys_match() {
         Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => {
-            Err("is not the certificate's key".into())
+            Err("does not match the certificate".into())
         }
         _ => Ok(()),
     }
@@ -370,9 +380,11 @@ impl ServerCertVerifier for MemberVerifier {
         let found = uris(end_entity);
         match names_member(&found, &self.callsign, &self.member) {
             true => Ok(ServerCertVerified::assertion()),
-            false => {
-                Err(rustls::Error::General(format!("it is not {} but [{}]", self.member, found.join(", "))))
-            }
+            false => Err(rustls::Error::General(format!(
+                "expected a certificate for {}, but got [{}]",
+                self.member,
+                found.join(", ")
+            ))),
         }
     }
 

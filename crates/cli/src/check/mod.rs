@@ -3,6 +3,7 @@
 mod cache;
 mod certificates;
 mod clocks;
+mod daemon;
 mod failover;
 mod links;
 mod objects;
@@ -36,7 +37,7 @@ pub(crate) async fn run(args: &CheckArgs) -> Result<Exit, Stop> {
         CheckOutput::Table => report.render(Style::detect()),
         CheckOutput::Json => {
             let json = serde_json::to_string_pretty(&report);
-            json.map_err(|error| Stop::failure(format!("the report cannot be written: {error}")))? + "\n"
+            json.map_err(|error| Stop::failure(format!("cannot serialize the report: {error}")))? + "\n"
         }
     };
     print(&text)?;
@@ -46,14 +47,16 @@ pub(crate) async fn run(args: &CheckArgs) -> Result<Exit, Stop> {
 async fn findings(args: &CheckArgs) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut clusters = Vec::new();
-    for (context, cluster) in connect(&args.clusters).await {
+    let selected = args.selected();
+    for (context, cluster) in connect(&selected).await {
         match cluster {
             Ok(cluster) => clusters.push(cluster),
             Err(error) => findings.push(unreachable(&context, error)),
         }
     }
     let cached: Vec<Cluster> = clusters.iter().map(cache::cached).collect();
-    let reads = clusters.iter().zip(&cached).map(async |(live, cached)| (cached, read(live, cached).await));
+    let reads =
+        clusters.iter().zip(&cached).map(async |(live, cached)| (cached, read(args, live, cached).await));
     let found = join_all(reads).await;
     let mut objects = Vec::new();
     let mut reachable = Vec::new();
@@ -61,13 +64,14 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
         match result {
             Ok(found) => {
                 let count = counted(found.len(), "MultiCluster");
-                let message = format!("{}: {} answers, {count}", cluster.context, cluster.server);
+                let message =
+                    format!("{}: API server {} is reachable, {count}", cluster.context, cluster.server);
                 findings.push(match found.is_empty() {
                     false => Finding::ok(Topic::Clusters, message),
                     true => Finding::warn(
                         Topic::Clusters,
                         message,
-                        "apply its MultiCluster, or look in all namespaces: flagship check -A",
+                        match selected.may_miss_namespaces() { true => "create this cluster's MultiCluster, or search all namespaces: flagship check -A", false => "create this cluster's MultiCluster, or remove the cluster from --context", },
                     ),
                 });
                 objects.extend(found);
@@ -78,7 +82,7 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     }
     objects.sort_by(|one, other| one.fleet.cmp(&other.fleet));
     let copies = take_refused_copies(&mut objects);
-    let hints = Hints::new(&args.clusters);
+    let hints = Hints::new(&selected);
     findings.extend(by_fleet(&copies, &hints, |copies| {
         copies.iter().flat_map(|copy| objects::state(copy, None)).collect()
     }));
@@ -133,8 +137,9 @@ fn unreachable(context: &str, error: ClusterError) -> Finding {
 }
 
 /// `live` is not cached: whether a daemon runs shows only in a second read.
-async fn read(live: &Cluster, cluster: &Cluster) -> Result<Vec<Located>, ClusterError> {
+async fn read(args: &CheckArgs, live: &Cluster, cluster: &Cluster) -> Result<Vec<Located>, ClusterError> {
     let members = live.members().await?;
+    let lockdown = &daemon::lockdown(cluster, args).await;
     let seen = workloads::of_all(cluster, members.iter().map(|one| &one.object).collect()).await;
     Ok(bounded(
         REQUESTS,
@@ -146,6 +151,7 @@ async fn read(live: &Cluster, cluster: &Cluster) -> Result<Vec<Located>, Cluster
                 context: cluster.context.clone(),
                 name,
                 fleet: object.fleet(),
+                account: lockdown.restrict(&object.spec.apply.destination()).service_account,
                 namespace,
                 workloads: seen.get(&workloads::key(&object)).cloned().unwrap_or_default(),
                 object,
@@ -174,7 +180,10 @@ async fn certificates_and_links(
     let secrets = join_all(clusters.iter().map(|cluster| secrets(args, cluster, objects))).await;
     for (cluster, secrets) in clusters.iter().zip(secrets) {
         let Some(secrets) = secrets else {
-            let message = format!("{}: the daemon's certificates come from no Secret", cluster.context);
+            let message = format!(
+                "{}: the daemon mounts no Secret, so its certificates come from another source",
+                cluster.context
+            );
             findings.push(Finding::ok(Topic::Certificates, message));
             without_secret.insert(&cluster.context);
             continue;
@@ -193,7 +202,7 @@ async fn certificates_and_links(
     let expected =
         |object: &Located| (could_ask || args.tls_dir.is_some()) && !without_secret.contains(&object.context);
     findings.extend(certificates::check(&materials, objects, expected, pki));
-    findings.extend(by_fleet(objects, &Hints::new(&args.clusters), links::by_status));
+    findings.extend(by_fleet(objects, &Hints::new(&args.selected()), links::by_status));
     findings.extend(links::by_dialling(objects, &materials).await);
     findings
 }

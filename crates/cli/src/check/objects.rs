@@ -24,6 +24,8 @@ pub(crate) struct Located {
     pub(crate) namespace: String,
     pub(crate) object: MultiCluster,
     pub(crate) payload: Result<Vec<Manifest>, String>,
+    /// The ServiceAccount of its namespace that applies the payload; `None`: the daemon's own.
+    pub(crate) account: Option<String>,
     pub(crate) renewal: Renewal,
     pub(crate) workloads: Workloads,
     /// Where its daemon keeps its Lease, if that is known.
@@ -97,7 +99,7 @@ pub(crate) fn check(objects: &[Located]) -> Vec<Finding> {
         match object.object.located_settings() {
             Ok(settings) => fleets.entry(object.callsign()).or_default().push((object, settings)),
             Err(errors) => findings.extend(errors.iter().map(|error| {
-                Finding::fail(Topic::Objects, format!("{}: {error}", object.name), edit(object))
+                Finding::fail(Topic::Objects, format!("{}: {error}", object.name), correct(object))
             })),
         }
         findings.extend(state(object, object.silence(objects)));
@@ -119,6 +121,10 @@ pub(crate) fn check(objects: &[Located]) -> Vec<Finding> {
 
 fn edit(object: &Located) -> String {
     object.command("edit")
+}
+
+fn correct(object: &Located) -> String {
+    format!("correct it: {}", edit(object))
 }
 
 fn patch(object: &Located, spec: &Value) -> String {
@@ -146,7 +152,7 @@ pub(super) fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> 
         findings.push(Finding::fail(
             Topic::Objects,
             format!("{}: payload: {error}", object.name),
-            edit(object),
+            correct(object),
         ));
     }
     findings
@@ -190,7 +196,7 @@ fn names(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
         for (other, others) in &members[..at] {
             if other.name == one.name {
                 let message = format!(
-                    "{callsign}: two members are called {} ({} and {})",
+                    "{callsign}: two members are named {} (in {} and {})",
                     one.name, other.context, one.context
                 );
                 // To delete the leader would stop the payload.
@@ -198,16 +204,19 @@ fn names(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
                 let spare = if leads { other } else { one };
                 let hint = match one.object.uses_cluster_identity() {
                     true if other.context == one.context => {
-                        format!("give one of them another callsign: {}", edit(spare))
+                        format!("change the callsign of one of them: {}", edit(spare))
                     }
                     true => "give each cluster its own --cluster-name and certificate".into(),
-                    false => format!("recreate one of them under another name: {}", spare.command("delete")),
+                    false => format!(
+                        "delete the one that is not leading, and recreate it under another name: {}",
+                        spare.command("delete")
+                    ),
                 };
                 findings.push(Finding::fail(Topic::Objects, message, hint));
             } else if others.rank == settings.rank {
                 let first = other.name.as_str().min(&one.name);
                 let message = format!(
-                    "{callsign}: {} and {} both have rank {}: in an election {first} is preferred",
+                    "{callsign}: {} and {} both have rank {}; {first} wins the tie in an election",
                     other.name, one.name, settings.rank
                 );
                 findings.push(Finding::ok(Topic::Objects, message));
@@ -230,17 +239,19 @@ fn seeds(members: &Members<'_>) -> Vec<Finding> {
         for (at, seed) in
             settings.seeds.iter().enumerate().filter(|(_, seed)| !known.contains(&seed.to_string()))
         {
-            let message =
-                format!("{}: spec.fleet[{at}] {seed} is no found member's serviceAddress", object.name);
+            let message = format!(
+                "{}: spec.fleet[{at}] {seed} does not match any known member's spec.serviceAddress",
+                object.name
+            );
             let meant = advertised()
                 .find(|(other, address)| other.name != object.name && address.host() == seed.host());
             let hint = meant.map_or_else(
-                || edit(object),
+                || format!("if it is mistyped or obsolete, correct it: {}", edit(object)),
                 |(other, address)| {
                     let mut fleet: Vec<String> = settings.seeds.iter().map(ToString::to_string).collect();
                     fleet[at] = address.to_string();
                     format!(
-                        "{} has port {}: {}",
+                        "{} uses port {}, so correct the address: {}",
                         other.name,
                         address.port(),
                         patch(object, &json!({ "fleet": fleet }))
@@ -261,20 +272,26 @@ fn meeting(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
         return findings;
     }
     if members.len() > 1 && members.iter().all(|(_, settings)| settings.seeds.is_empty()) {
-        let message = format!("{callsign}: no member names another in spec.fleet: they never meet");
+        let message =
+            format!("{callsign}: spec.fleet is empty on every member, so they cannot find each other");
         let hint = members.iter().find_map(|(to, settings)| {
             let spec = json!({ "fleet": [settings.advertised.as_ref()?.to_string()] });
             let others = members.iter().filter(|(from, _)| from.name != to.name);
             others.map(|(from, _)| patch(from, &spec)).reduce(|all, one| format!("{all} && {one}"))
         });
-        let by_hand = "set spec.serviceAddress of one member and name it in spec.fleet of the others";
-        findings.push(Finding::fail(Topic::Objects, message, hint.unwrap_or_else(|| by_hand.into())));
+        let by_hand =
+            "set spec.serviceAddress on one member, and list that address in the others' spec.fleet";
+        findings.push(Finding::fail(
+            Topic::Objects,
+            message,
+            hint.map_or_else(|| by_hand.into(), |patch| format!("list one member in the others: {patch}")),
+        ));
     }
     let silent =
         members.iter().filter(|(_, settings)| settings.advertised.is_none() && settings.service.is_none());
     if let [(first, _), (second, _), ..] = silent.collect::<Vec<_>>().as_slice() {
         let message = format!(
-            "{callsign}: {} and {} have no serviceAddress: neither can dial the other",
+            "{callsign}: {} and {} have no spec.serviceAddress, so neither can connect to the other",
             first.name, second.name
         );
         let hint = format!("set spec.serviceAddress or spec.serviceRef: {}", edit(second));
@@ -297,9 +314,14 @@ fn founder(callsign: &str, members: &Members<'_>) -> Option<Finding> {
         && heard == members.iter().map(|(object, _)| object.name.as_str()).collect()
         && rows.iter().all(|row| ["Alive", "Left"].contains(&row.state.as_str()));
     (together && !members.iter().any(|(_, settings)| settings.ready)).then(|| {
-        let message =
-            format!("{callsign}: no member has ready: true: after a start of all of them nobody may begin");
-        Finding::warn(Topic::Objects, message, patch(first, &json!({ "ready": true })))
+        let message = format!(
+            "{callsign}: no member sets spec.ready, so none can bootstrap the fleet after all of them restart"
+        );
+        Finding::warn(
+            Topic::Objects,
+            message,
+            format!("set it on one member: {}", patch(first, &json!({ "ready": true }))),
+        )
     })
 }
 
@@ -313,15 +335,19 @@ fn settings(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     if different.is_empty() {
         return vec![Finding::ok(
             Topic::Objects,
-            format!("{callsign}: {}, equal election settings", counted(members.len(), "object")),
+            format!("{callsign}: spec.election is the same in {}", counted(members.len(), "MultiCluster")),
         )];
     }
     let message = format!(
-        "{callsign}: {} and {} differ in spec.election: the leader's settings are in force",
+        "{callsign}: {} and {} differ in spec.election; the leader's settings apply",
         first.name,
         different.join(", ")
     );
-    vec![Finding::warn(Topic::Objects, message, format!("make them equal: {}", edit(first)))]
+    vec![Finding::warn(
+        Topic::Objects,
+        message,
+        format!("use the same settings on every member: {}", edit(first)),
+    )]
 }
 
 /// An even number of voters, once for a fleet.
@@ -330,7 +356,7 @@ fn voters(callsign: &str, members: &Members<'_>) -> Option<Finding> {
         .iter()
         .filter_map(|(object, settings)| settings.warns_of_even_voters().map(|warning| (object, warning)));
     let (object, warning) = warned.next()?;
-    let hint = format!("in every object of the fleet: {}", edit(object));
+    let hint = format!("change spec.election.voters on every member, starting with: {}", edit(object));
     Some(Finding::warn(Topic::Objects, format!("{callsign}: {}: {warning}", object.name), hint))
 }
 
@@ -342,14 +368,11 @@ fn failback(callsign: &str, members: &Members<'_>) -> Option<Finding> {
     };
     let (object, _) = members.iter().find(|(object, _)| is_unsaid(object))?;
     let message = format!(
-        "{callsign}: {}: spec.election.failback is not set, which means Automatic: after a cut of some seconds the payload \
-         moves away, and back as soon as the better rank is well, with a stop each time",
+        "{callsign}: {}: spec.election.failback is not set and defaults to Automatic, so a network \
+         partition of a few seconds stops the payload twice: to fail over, and again to fail back",
         object.name
     );
-    let hint = format!(
-        "in every object of the fleet write Manual, or Automatic if that is wanted: {}",
-        edit(object)
-    );
+    let hint = format!("set it to Manual on every member, or to Automatic to accept this: {}", edit(object));
     Some(Finding::warn(Topic::Objects, message, hint))
 }
 
@@ -366,7 +389,7 @@ fn payloads(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     if different.is_empty() {
         return vec![Finding::ok(
             Topic::Objects,
-            format!("{callsign}: equal payloads, {} each", counted(reference.len(), "object")),
+            format!("{callsign}: all members have the same payload ({})", counted(reference.len(), "object")),
         )];
     }
     let message =
@@ -374,7 +397,7 @@ fn payloads(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     vec![Finding::warn(
         Topic::Objects,
         message,
-        "a failover will change the workload; if that is not meant, make them equal",
+        "a failover would change the workload; unless that is intended, apply the same payload to every member",
     )]
 }
 
@@ -382,16 +405,19 @@ fn payloads(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
 fn staying(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     let payload = members.iter().find_map(|(object, _)| object.payload.as_ref().ok());
     let stays = payload.and_then(|payload| manifests::staying(payload)).map(|names| {
-        let message = format!("{callsign}: each cluster keeps its own when the lead moves: {names}");
+        let message = format!("{callsign}: these stay in each cluster when the lead moves, and their data is not copied: {names}");
         Finding::ok(Topic::Objects, message)
     });
     let held = members.iter().flat_map(|(object, _)| {
         let kept = object.object.status.iter().flat_map(|status| &status.kept);
         kept.filter(|kept| kept.reason == "Held").map(|kept| {
-            let message = format!("{}: {} {} was deleted and does not go", object.name, kept.kind, kept.name);
+            let message = format!("{}: {} {} is stuck terminating", object.name, kept.kind, kept.name);
             let namespace =
                 if kept.namespace.is_empty() { String::new() } else { format!(" -n {}", kept.namespace) };
-            let hint = format!("{}{namespace} get {} {} -o yaml", object.cluster, kept.kind, kept.name);
+            let hint = format!(
+                "check its finalizers: {}{namespace} get {} {} -o yaml",
+                object.cluster, kept.kind, kept.name
+            );
             Finding::warn(Topic::Objects, message, hint)
         })
     });
@@ -405,5 +431,5 @@ fn leader(callsign: &str, members: &Members<'_>, objects: &[Located]) -> Option<
             && object.silence(objects).is_none()
     });
     let (only, _) = leading.next().filter(|_| leading.next().is_none())?;
-    Some(Finding::ok(Topic::Objects, format!("{callsign}: {} leads", only.name)))
+    Some(Finding::ok(Topic::Objects, format!("{callsign}: {} is the leader", only.name)))
 }

@@ -45,7 +45,7 @@ pub(super) async fn check(clusters: &[&Cluster], objects: &[Located], daemon: &s
             findings.push(Finding::warn(
                 Topic::Failover,
                 about(&format!("the preflight checks did not finish: {error}")),
-                "try again",
+                "run the check again",
             ));
         }
         for obstacle in result.iter().flatten() {

@@ -1,15 +1,17 @@
 //! What a check found, and how it is shown.
 
-use std::fmt::Write as _;
+use std::collections::{HashMap, HashSet};
 
 use serde::Serialize;
 
 use crate::exit::Exit;
 use crate::hints::{Hints, Part, parts};
-use crate::style::{Style, Tone, counted, wrap};
+use crate::style::{Style, Tone, counted, printable, wrap};
 
-/// Good rights or links that are listed one by one: the links of two members and a witness.
-const MAX_GOOD: usize = 6;
+/// Passed checks of rights or links that are listed one by one: the links of two members and a witness.
+const MAX_PASSED_PAIRS: usize = 6;
+/// Passed checks of any other topic that are listed one by one: those of a few fleets.
+const MAX_PASSED: usize = 24;
 
 /// How a check came out. The order is the order of weight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -54,7 +56,7 @@ impl Topic {
             Self::Links => "links",
             Self::Voters => "voters",
             Self::Clocks => "clocks",
-            Self::Rights => "rights",
+            Self::Rights => "permissions",
             Self::Failover => "failover",
         }
     }
@@ -84,6 +86,18 @@ impl Finding {
 
     pub(crate) fn fail(topic: Topic, message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self { topic, level: Level::Fail, message: message.into(), hint: Some(hint.into()) }
+    }
+
+    /// Equal for remedies that differ at most in their commands, which name each finding's own cluster or fleet. A remedy
+    /// that starts with a command has no prose to share, so there the commands count.
+    fn remedy_key(&self) -> Vec<&str> {
+        let hint = self.hint.as_deref().unwrap_or_default();
+        let prose = parts(hint).into_iter().filter_map(|part| match part {
+            Part::Prose(prose) => Some(prose),
+            Part::Command(_) => None,
+        });
+        let prose: Vec<&str> = prose.collect();
+        if prose.first() == Some(&"") { vec![hint] } else { prose }
     }
 
     /// The same, with commands that can be pasted.
@@ -117,21 +131,32 @@ impl Report {
         Self { findings, ok, warnings, failures }
     }
 
-    /// Many good results of one topic as one line: they would push what is wrong off the screen.
-    fn folded(&self) -> Vec<Finding> {
-        let topics = self.findings.chunk_by(|one, next| one.topic == next.topic).flat_map(|all| {
-            let (good, mut rest): (Vec<_>, Vec<_>) =
-                all.iter().cloned().partition(|one| one.level == Level::Ok);
-            if good.len() <= MAX_GOOD || !matches!(good[0].topic, Topic::Rights | Topic::Links) {
-                return all.to_vec();
+    /// The checks that passed. Many of one topic take one line, so that they do not push the problems off the screen.
+    fn passed(&self) -> Vec<String> {
+        let passed: Vec<&Finding> = self.findings.iter().filter(|one| one.level == Level::Ok).collect();
+        let topics = passed.chunk_by(|one, next| one.topic == next.topic).flat_map(|all| {
+            let topic = all[0].topic;
+            let most =
+                if matches!(topic, Topic::Rights | Topic::Links) { MAX_PASSED_PAIRS } else { MAX_PASSED };
+            match all.len() > most {
+                true => vec![format!("{}: {} checks passed (-o json lists them)", topic.as_str(), all.len())],
+                false => all.iter().map(|one| one.message.clone()).collect(),
             }
-            rest.push(Finding::ok(
-                good[0].topic,
-                format!("{} checks passed (-o json lists them)", good.len()),
-            ));
-            rest
         });
         topics.collect()
+    }
+
+    /// The warnings and failures, grouped by remedy. A group takes the place of its first finding.
+    fn problems(&self) -> Vec<Vec<&Finding>> {
+        let (mut groups, mut places) = (Vec::<Vec<&Finding>>::new(), HashMap::new());
+        for finding in self.findings.iter().filter(|one| one.level != Level::Ok) {
+            let place = *places.entry(finding.remedy_key()).or_insert(groups.len());
+            match groups.get_mut(place) {
+                Some(group) => group.push(finding),
+                None => groups.push(vec![finding]),
+            }
+        }
+        groups
     }
 
     pub(crate) fn exit(&self) -> Exit {
@@ -140,40 +165,65 @@ impl Report {
 
     pub(crate) fn render(&self, style: Style) -> String {
         let verdicts =
-            ["all is well", "a failover should succeed; read the warnings", "a failover may go wrong"];
+            ["a failover should succeed", "a failover should succeed, with warnings", "a failover may fail"];
         self.render_with(style, verdicts)
     }
 
-    /// With these last words for a report that is clean, has warnings, or has failures.
+    /// With these verdicts for a report that is clean, has warnings, or has failures.
     pub(crate) fn render_with(&self, style: Style, [clean, warned, failed]: [&str; 3]) -> String {
-        let mut out = String::new();
-        let mut topic = None;
-        for finding in &self.folded() {
-            if topic != Some(finding.topic) {
-                topic = Some(finding.topic);
-                // Writing to a String does not fail.
-                let _ = writeln!(out, "{}", style.paint(Tone::Strong, finding.topic.as_str()));
-            }
-            let mark = match finding.level {
-                Level::Ok => style.paint(Tone::Good, "ok  "),
-                Level::Warn => style.paint(Tone::Warning, "warn"),
-                Level::Fail => style.paint(Tone::Bad, "FAIL"),
-            };
-            let _ = writeln!(out, "  {mark}  {}", wrap(&finding.message, 8, 8, style.width));
-            if let Some(hint) = &finding.hint {
-                // Pasted with an arrow, a command would be a redirection.
-                let arrow = if parts(hint).first() == Some(&Part::Prose("")) { "  " } else { "->" };
-                let _ = writeln!(out, "        {arrow} {}", wrap(hint, 11, 11, style.width));
-            }
-        }
         let (tone, verdict) = match (self.failures, self.warnings) {
             (0, 0) => (Tone::Good, clean),
             (0, _) => (Tone::Warning, warned),
             _ => (Tone::Bad, failed),
         };
         let counts =
-            format!("{} ok, {}, {} failed: ", self.ok, counted(self.warnings, "warning"), self.failures);
-        let _ = writeln!(out, "{counts}{}", style.paint(tone, verdict));
-        out
+            format!("{} failed, {}, {} ok", self.failures, counted(self.warnings, "warning"), self.ok);
+        let mut lines = vec![format!("{} ({counts})", style.paint(tone, verdict))];
+        let heading = |text: &str| format!("\n{}", style.paint(Tone::Strong, text));
+        let line = |level, message: &str| {
+            let mark = match level {
+                Level::Ok => style.paint(Tone::Good, "ok  "),
+                Level::Warn => style.paint(Tone::Warning, "warn"),
+                Level::Fail => style.paint(Tone::Bad, "FAIL"),
+            };
+            format!("  {mark}  {}", wrap(message, 8, 8, style.width))
+        };
+        for groups in self.problems().chunk_by(|one, next| one[0].topic == next[0].topic) {
+            lines.push(heading(groups[0][0].topic.as_str()));
+            for group in groups {
+                lines.extend(group.iter().map(|one| line(one.level, &one.message)));
+                lines.extend(remedy(group, style));
+            }
+        }
+        if self.ok > 0 {
+            lines.push(heading("passed"));
+            lines.extend(self.passed().iter().map(|message| line(Level::Ok, message)));
+        }
+        lines.join("\n") + "\n"
     }
+}
+
+/// The lines of a group's remedy: its prose once, and each distinct command on a line of its own.
+fn remedy(group: &[&Finding], style: Style) -> Vec<String> {
+    let hints: Vec<Vec<Part<'_>>> = group.iter().filter_map(|one| one.hint.as_deref()).map(parts).collect();
+    let mut lines = Vec::new();
+    for (at, part) in hints.first().into_iter().flatten().enumerate() {
+        match part {
+            Part::Prose(prose) => {
+                let prose = wrap(prose.trim_start_matches([';', ',', '.']), 11, 11, style.width);
+                let arrow = if at == 0 { "->" } else { "  " };
+                lines.extend((!prose.is_empty()).then(|| format!("        {arrow} {prose}")));
+            }
+            // Without an arrow, which would be a redirection when pasted.
+            Part::Command(_) => {
+                let mut seen = HashSet::new();
+                let commands = hints.iter().filter_map(|hint| match hint.get(at)? {
+                    Part::Command(command) => seen.insert(*command).then(|| printable(command)),
+                    Part::Prose(_) => None,
+                });
+                lines.extend(commands.map(|command| format!("             {command}")));
+            }
+        }
+    }
+    lines
 }

@@ -30,7 +30,7 @@ struct Question {
     subresource: Option<&'static str>,
     namespace: String,
     verbs: &'static [&'static str],
-    /// Who is asked about instead of the daemon (`spec.apply.serviceAccountName`), as NAMESPACE:NAME.
+    /// Who is asked about instead of the daemon (the account that applies a payload), as NAMESPACE:NAME.
     account: Option<String>,
 }
 
@@ -54,8 +54,8 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
     let Some((namespace, _)) = account.split_once(':') else {
         return vec![Finding::fail(
             Topic::Rights,
-            format!("{account:?} is no service account"),
-            "--service-account NAMESPACE:NAME",
+            format!("{account:?} is not a valid ServiceAccount reference"),
+            "pass --service-account NAMESPACE:NAME",
         )];
     };
     let mut findings = Vec::new();
@@ -86,8 +86,10 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
         ..Question::default()
     }));
     findings.extend(elsewhere.iter().map(|object| {
-        let message =
-            format!("{}: its payload goes to another cluster, whose rights are not looked at", object.name);
+        let message = format!(
+            "{}: its payload is applied to a remote cluster, whose RBAC permissions are not checked",
+            object.name
+        );
         Finding::ok(Topic::Rights, message)
     }));
     questions.extend(impersonation(&here));
@@ -107,7 +109,7 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
             }),
             Ok(None) if brings_crds(objects) => {
                 let message = format!(
-                    "{}: {} {} is not known yet; the payload brings definitions",
+                    "{}: {} {} is not installed yet, but the payload contains CRDs that may define it",
                     cluster.context,
                     manifest.api_version(),
                     manifest.kind
@@ -116,16 +118,20 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
             }
             Ok(None) => {
                 let message = format!(
-                    "{}: the cluster does not know {} {}",
+                    "{}: the cluster does not serve {} {}",
                     cluster.context,
                     manifest.api_version(),
                     manifest.kind
                 );
-                let hint = format!("{} api-resources | grep {}", cluster.kubectl, manifest.kind);
+                let hint = format!(
+                    "install its CRD or correct the apiVersion; list what the cluster serves: {} \
+                     api-resources | grep {}",
+                    cluster.kubectl, manifest.kind
+                );
                 findings.push(Finding::fail(Topic::Rights, message, hint));
             }
             Err(error) => {
-                let message = format!("{}: {} could not be looked up", cluster.context, manifest.kind);
+                let message = format!("{}: API discovery failed for {}", cluster.context, manifest.kind);
                 findings.push(Finding::warn(Topic::Rights, message, error.to_string()));
             }
         }
@@ -173,8 +179,7 @@ fn has_workloads(objects: &[&Located], namespace: &str) -> bool {
 
 /// The account that an object's payload is applied as, if not as the daemon.
 fn payload_account(object: &Located) -> Option<String> {
-    let account = object.object.spec.apply.destination().service_account?;
-    Some(format!("{}:{account}", object.namespace))
+    Some(format!("{}:{}", object.namespace, object.account.as_ref()?))
 }
 
 /// What applying payloads as other accounts needs.
@@ -231,14 +236,18 @@ async fn gates(cluster: &Cluster, objects: &[&Located]) -> (Vec<Question>, Vec<F
                 }),
                 Ok(None) => {
                     let message = format!(
-                        "{}: {}: the cluster does not know the kind {}",
+                        "{}: {}: the cluster does not serve the kind {}",
                         object.name, gate.path, gate.kind
                     );
-                    let hint = format!("{} api-resources | grep {}", cluster.kubectl, gate.kind);
+                    let hint = format!(
+                        "install its CRD or correct the apiVersion; list what the cluster serves: {} \
+                         api-resources | grep {}",
+                        cluster.kubectl, gate.kind
+                    );
                     findings.push(Finding::fail(Topic::Rights, message, hint));
                 }
                 Err(error) => {
-                    let message = format!("{}: {} could not be looked up", object.name, gate.path);
+                    let message = format!("{}: API discovery failed for {}", object.name, gate.path);
                     findings.push(Finding::warn(Topic::Rights, message, error.to_string()));
                 }
             }
@@ -307,25 +316,32 @@ async fn ask(
             Ok(true) => {}
             Ok(false) => denied.push(*verb),
             Err(error) => {
-                let message = format!("{}: the rights of {account} are not known", cluster.context);
+                let message = format!("{}: cannot check the RBAC permissions of {account}", cluster.context);
                 return Finding::warn(
                     Topic::Rights,
                     message,
-                    format!("you need the right to create subjectaccessreviews: {error}"),
+                    format!("you need permission to create subjectaccessreviews: {error}"),
                 );
             }
         }
     }
     let place = match question.namespace.as_str() {
         "" => "cluster-wide".to_string(),
-        namespace => format!("in {namespace}"),
+        namespace => format!("in namespace {namespace}"),
     };
     let name = question.name();
     if denied.is_empty() {
         let who = question.account.as_deref().unwrap_or("the daemon");
-        return Finding::ok(Topic::Rights, format!("{}: {who} may use {name} {place}", cluster.context));
+        return Finding::ok(
+            Topic::Rights,
+            format!("{}: {who} has the required permissions on {name} {place}", cluster.context),
+        );
     }
-    let message = format!("{}: {account} may not {} {name} {place}", cluster.context, denied.join(", "));
+    let message = format!(
+        "{}: ServiceAccount {account} lacks RBAC permission to {} {name} {place}",
+        cluster.context,
+        denied.join(", ")
+    );
     Finding::fail(Topic::Rights, message, grant(cluster, account, question, &denied))
 }
 

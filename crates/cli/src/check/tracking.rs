@@ -17,11 +17,15 @@ pub(crate) fn check(member: &Located) -> Option<Finding> {
     let mut payload = member.payload.iter().flatten();
     let taken = payload.find(|manifest| manifest.body.values().any(|value| has_label(value, application)))?;
     let message = format!(
-        "{}: {} {} has the label {LABEL}={application}, by which Argo CD knows its own objects: it prunes them, or \
-         stays out of sync",
+        "{}: {} {} has the label {LABEL}={application}, which Argo CD uses to track its own objects, so \
+         Argo CD will prune it or stay OutOfSync",
         member.name, taken.kind, taken.name
     );
-    Some(Finding::fail(Topic::Objects, message, "have it track by annotation: docs/with/argo-cd.md#tracking"))
+    Some(Finding::fail(
+        Topic::Objects,
+        message,
+        "switch Argo CD to annotation tracking: docs/with/argo-cd.md#tracking",
+    ))
 }
 
 /// The name of the Application.

@@ -36,8 +36,11 @@ fn fleet(callsign: &str, object: &Located, status: &MultiClusterStatus) -> Vec<F
     if !unstored.is_empty() {
         findings.push(Finding::warn(
             Topic::Voters,
-            format!("{callsign}: {} did not store the configuration in force yet", names(&unstored)),
-            "a voter stores it within a second: see its log, and whether its API server answers",
+            format!(
+                "{callsign}: the current fleet configuration has not been stored yet by {}",
+                names(&unstored)
+            ),
+            "this normally takes a second; check that voter's log, and that its API server is reachable",
         ));
     }
     let protected = conditions::get(&status.conditions, ConditionType::SplitBrainProtected);
@@ -81,7 +84,7 @@ impl<'a> Voters<'a> {
 
     /// Who does not answer, and how that is known.
     fn absent(&self) -> String {
-        let groups = [("missing", &self.missing), ("Suspect", &self.suspect), ("not known", &self.unknown)];
+        let groups = [("missing", &self.missing), ("Suspect", &self.suspect), ("unknown", &self.unknown)];
         let groups = groups.into_iter().filter(|(_, group)| !group.is_empty());
         let groups: Vec<_> = groups.map(|(word, group)| format!("{word}: {}", names(group))).collect();
         groups.join("; ")
@@ -92,14 +95,16 @@ impl<'a> Voters<'a> {
         let (name, describe) = (&object.name, object.command("describe"));
         if !self.missing.is_empty() {
             let missing = names(&self.missing);
-            return format!("start {missing}, or mend its links; how {name} sees it: {describe}");
+            return format!(
+                "start {missing}, or fix the network in between; see the view of {name}: {describe}"
+            );
         }
         if !self.suspect.is_empty() {
-            return "who is Suspect is Alive or Down within seconds: run the check again".into();
+            return "a Suspect member becomes Alive or Down within seconds: run the check again".into();
         }
         format!(
-            "the status of {name} lists {} members, voters first: {name} never heard who is not listed, or its daemon is \
-             older than that: update it",
+            "the status of {name} lists only {} members, voters first. Either {name} has never heard \
+             from the unlisted voters, or its daemon is too old to list voters first: upgrade it",
             MultiClusterStatus::MAX_MEMBERS
         )
     }
@@ -108,19 +113,30 @@ impl<'a> Voters<'a> {
 fn presence(callsign: &str, object: &Located, voters: &Voters<'_>) -> Finding {
     let Voters { all, there, .. } = *voters;
     if there == all {
-        let message = format!("{callsign}: all {all} voters answer; {} may be lost", tolerated(all));
+        let message = format!(
+            "{callsign}: all {all} voters are reachable; the fleet can tolerate losing {}",
+            tolerated(all)
+        );
         return Finding::ok(Topic::Voters, message);
     }
-    let who = format!("{callsign}: {there} of {all} voters answer {} ({})", object.name, voters.absent());
+    let who = format!(
+        "{callsign}: {there} of {all} voters are reachable from {} ({})",
+        object.name,
+        voters.absent()
+    );
     let hint = voters.hint(object);
     let needed = majority(all);
     if all - voters.missing.len() < needed {
-        return Finding::fail(Topic::Voters, format!("{who}: nobody can lead without {needed}"), hint);
+        return Finding::fail(
+            Topic::Voters,
+            format!("{who}: no quorum, a leader needs {needed} votes"),
+            hint,
+        );
     }
     let outlook = match there.checked_sub(needed) {
-        None => format!("nobody can lead without {needed}, and it is not certain that they are there"),
-        Some(0) => "with one less nobody can lead".into(),
-        Some(spare) => format!("{spare} more may be lost"),
+        None => format!("a leader needs {needed} votes, and that many may not be reachable"),
+        Some(0) => "losing one more loses the quorum".into(),
+        Some(spare) => format!("the fleet can tolerate losing {spare} more"),
     };
     Finding::warn(Topic::Voters, format!("{who}: {outlook}"), hint)
 }

@@ -33,15 +33,15 @@ fn in_quorum_it_is_said_how_many_voters_may_be_lost() {
     let three = ["newyork", "sheffield", "witness"];
     let sound = with(&three, heard);
     assert_eq!(worst(&sound), []);
-    assert_eq!(sound[0].message, "federation: all 3 voters answer; 1 may be lost");
-    let less = "federation: 2 of 3 voters answer sheffield (missing: witness): with one less nobody can lead";
+    assert_eq!(sound[0].message, "federation: all 3 voters are reachable; the fleet can tolerate losing 1");
+    let less = "federation: 2 of 3 voters are reachable from sheffield (missing: witness): losing one more loses the quorum";
     assert_eq!(worst(&with(&three, |_| {})), [(Level::Warn, less)]);
-    let none =
-        "federation: 1 of 3 voters answer sheffield (missing: newyork, witness): nobody can lead without 2";
+    let none = "federation: 1 of 3 voters are reachable from sheffield (missing: newyork, witness): no quorum, \
+         a leader needs 2 votes";
     assert_eq!(worst(&with(&three, |status| status.members.clear())), [(Level::Fail, none)]);
     let five = ["newyork", "sheffield", "witness", "leeds", "denver"];
-    let spare =
-        "federation: 3 of 5 voters answer sheffield (missing: leeds, denver): with one less nobody can lead";
+    let spare = "federation: 3 of 5 voters are reachable from sheffield (missing: leeds, denver): losing one \
+         more loses the quorum";
     assert_eq!(worst(&with(&five, heard)), [(Level::Warn, spare)]);
     let unstored = with(&three, |status| {
         status.members.push(MemberStatus {
@@ -51,7 +51,7 @@ fn in_quorum_it_is_said_how_many_voters_may_be_lost() {
         });
         status.configuration_missing = vec!["newyork".into()];
     });
-    let said = "federation: newyork did not store the configuration in force yet";
+    let said = "federation: the current fleet configuration has not been stored yet by newyork";
     assert_eq!(worst(&unstored), [(Level::Warn, said)]);
     let mut availability = fleet();
     availability[1].object.status.as_mut().unwrap().configuration = None;
@@ -79,20 +79,20 @@ fn row(name: &str, state: &str) -> MemberStatus {
 #[test]
 fn a_suspect_voter_is_not_lost() {
     let one = of_three_voters(|status| status.members.push(row("witness", "Suspect")));
-    let said = "federation: 2 of 3 voters answer sheffield (Suspect: witness): with one less nobody can lead";
+    let said = "federation: 2 of 3 voters are reachable from sheffield (Suspect: witness): losing one more loses the quorum";
     assert_eq!(worst(&one), [(Level::Warn, said)]);
     assert!(one[0].hint.as_ref().unwrap().contains("run the check again"), "{one:?}");
     let both = of_three_voters(|status| {
         status.members = vec![row("newyork", "Suspect"), row("witness", "Suspect")];
     });
-    let said = "federation: 1 of 3 voters answer sheffield (Suspect: newyork, witness): nobody can lead without 2, and it \
-                is not certain that they are there";
+    let said = "federation: 1 of 3 voters are reachable from sheffield (Suspect: newyork, witness): a leader \
+         needs 2 votes, and that many may not be reachable";
     assert_eq!(worst(&both), [(Level::Warn, said)]);
     let worse = of_three_voters(|status| {
         status.members = vec![row("newyork", "Suspect"), row("witness", "Down")];
     });
-    let said = "federation: 1 of 3 voters answer sheffield (missing: witness; Suspect: newyork): nobody can lead without \
-                2, and it is not certain that they are there";
+    let said = "federation: 1 of 3 voters are reachable from sheffield (missing: witness; Suspect: newyork): a \
+         leader needs 2 votes, and that many may not be reachable";
     assert_eq!(worst(&worse), [(Level::Warn, said)]);
     let lost =
         of_three_voters(|status| status.members = vec![row("newyork", "Down"), row("witness", "Away")]);
@@ -110,10 +110,9 @@ fn a_voter_that_a_full_list_has_no_room_for_is_not_missing() {
         fill(status);
         status.member_counts = Some(MemberCounts::new(40, 0, 0, 0));
     });
-    let said =
-        "federation: 2 of 3 voters answer sheffield (not known: witness): with one less nobody can lead";
+    let said = "federation: 2 of 3 voters are reachable from sheffield (unknown: witness): losing one more loses the quorum";
     assert_eq!(worst(&cut), [(Level::Warn, said)]);
-    assert!(cut[0].hint.as_ref().unwrap().contains("update it"), "{cut:?}");
+    assert!(cut[0].hint.as_ref().unwrap().contains("upgrade it"), "{cut:?}");
     let uncounted = of_three_voters(fill);
     assert_eq!(worst(&uncounted), [(Level::Warn, said)]);
     let none = of_three_voters(|status| {
@@ -128,6 +127,6 @@ fn a_voter_that_a_full_list_has_no_room_for_is_not_missing() {
         status.member_counts =
             Some(MemberCounts::new(i64::try_from(MultiClusterStatus::MAX_MEMBERS).unwrap(), 0, 0, 0));
     });
-    let said = "federation: 2 of 3 voters answer sheffield (missing: witness): with one less nobody can lead";
+    let said = "federation: 2 of 3 voters are reachable from sheffield (missing: witness): losing one more loses the quorum";
     assert_eq!(worst(&whole), [(Level::Warn, said)]);
 }

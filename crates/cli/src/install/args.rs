@@ -167,6 +167,7 @@ impl Contexts {
             namespace: None,
             all_namespaces: true,
             login_timeout: self.login_timeout,
+            ..ClusterArgs::default()
         }
     }
 }

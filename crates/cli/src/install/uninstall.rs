@@ -64,11 +64,10 @@ async fn refuse_members(clusters: &[Cluster], outcome: &str) -> Result<(), Stop>
     commands.sort();
     let commands: Vec<String> = commands.into_iter().map(|(_, command)| command).collect();
     Err(Stop::failure(format!(
-        "there are MultiClusters, so {outcome}.\n\
-         Without its daemon a payload runs on while another cluster starts it, too.\n\
-         Deleting a MultiCluster moves its payload to another member. The last member\n\
-         deletes the payload, unless its spec.apply.deletionPolicy is Orphan.\n\
-         Delete them while the daemon runs:\n  {}",
+        "MultiClusters still exist, so {outcome}.\nWithout the daemon, a payload keeps running here \
+         while another cluster starts a second copy.\nDeleting a MultiCluster moves its payload to \
+         another member. Deleting the last member\ndeletes the payload, unless its \
+         spec.apply.deletionPolicy is Orphan.\nDelete them while the daemon is still running:\n  {}",
         commands.join("\n  ")
     )))
 }
@@ -83,7 +82,8 @@ async fn refuse_helm(cluster: &Cluster) -> Result<(), Stop> {
     let helm = cluster.kubectl.replacen("kubectl", "helm", 1).replacen(" --context ", " --kube-context ", 1);
     let command = printable(&format!("{helm} uninstall --namespace {} {}", quoted(namespace), quoted(name)));
     Err(Stop::failure(format!(
-        "Helm installed the daemon, so nothing was removed. Run this again after:\n  {command}"
+        "the daemon was installed with Helm, so nothing was removed. Uninstall the release, then run \
+         this command again:\n  {command}"
     )))
 }
 
@@ -95,7 +95,9 @@ impl Installed {
         let mut kept = Vec::new();
         if !list(cluster, &kind("v1", "PersistentVolumeClaim"), SYSTEM, "").await?.is_empty() {
             let namespace = daemon.pop_if(|object| object.kind.kind == "Namespace");
-            kept.extend(namespace.map(|namespace| (namespace, "it holds claims with data")));
+            kept.extend(namespace.map(|namespace| {
+                (namespace, "it contains PVCs, and deleting it can destroy their data. To list them")
+            }));
         }
         for binding in bindings_of_the_daemon(cluster).await? {
             if daemon.contains(&binding) {
@@ -108,7 +110,11 @@ impl Installed {
                         Named { kind: kind("rbac.authorization.k8s.io/v1", "Role"), ..binding.clone() };
                     daemon.extend([binding, role]);
                 }
-                _ => kept.push((binding, "somebody else gave these rights to the daemon's name")),
+                _ => kept.push((
+                    binding,
+                    "it grants permissions to the daemon's ServiceAccount, but Flagship did not create \
+                     it. To delete it",
+                )),
             }
         }
         let mut api = Vec::new();
@@ -126,11 +132,15 @@ impl Installed {
         }
         delete(cluster, &self.daemon, dry_run).await?;
         // One that was made meanwhile would go with the CRD, and its finalizer would wait for ever.
-        refuse_members(std::slice::from_ref(cluster), "the CRD stays. Install Flagship again").await?;
+        refuse_members(std::slice::from_ref(cluster), "the CRD was kept. Reinstall Flagship first").await?;
         delete(cluster, &self.api, dry_run).await?;
         for (object, why) in &self.kept {
-            let command = object.kubectl(cluster, "delete");
-            tell(cluster, &format!("{object} stays, as {why}. To delete it:\n  {command}"), false)?;
+            // A delete command for the namespace would take its PVCs along.
+            let command = match object.kind.kind.as_str() {
+                "Namespace" => format!("{} get pvc --namespace {SYSTEM}", cluster.kubectl),
+                _ => object.kubectl(cluster, "delete"),
+            };
+            tell(cluster, &format!("{object} was kept: {why}:\n  {command}"), false)?;
         }
         if dry_run {
             return Ok(());

@@ -11,9 +11,10 @@ use crate::hints::Hints;
 
 /// Which fleet.
 #[derive(Debug, Args)]
+#[command(mut_arg("fleet", crate::selection::flag))]
 pub struct FleetChoice {
-    /// Callsign of the fleet; needed if the clusters hold more than one
-    #[arg(long, value_name = "CALLSIGN")]
+    /// Which fleet.
+    #[arg(long)]
     pub fleet: Option<Callsign>,
     /// Which clusters.
     #[command(flatten)]
@@ -21,21 +22,26 @@ pub struct FleetChoice {
 }
 
 impl FleetChoice {
+    /// The clusters, limited to `--fleet`.
+    pub(crate) fn selected(&self) -> ClusterArgs {
+        self.clusters.of_fleet(self.fleet.as_ref())
+    }
+
     pub(crate) fn hints(&self) -> Hints {
-        Hints::new(&self.clusters).of_fleet(self.fleet.as_ref().map(Callsign::as_str))
+        Hints::new(&self.selected())
     }
 }
 
 /// `flagship pause`.
 #[derive(Debug, Args)]
 pub struct PauseArgs {
-    /// Every fleet, in all namespaces unless -n names one
+    /// Apply to every fleet, in all namespaces unless -n is set
     #[arg(long, conflicts_with = "fleet")]
     pub all: bool,
-    /// Why; shown by every member for as long as the pause lasts
+    /// Reason, shown in every member's status during the pause
     #[arg(long, value_name = "TEXT", value_parser = short_reason)]
     pub reason: String,
-    /// How long to wait until everybody has stored it
+    /// How long to wait for all members to store the change
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,
     /// Which fleet.
@@ -46,13 +52,13 @@ pub struct PauseArgs {
 /// `flagship resume`.
 #[derive(Debug, Args)]
 pub struct ResumeArgs {
-    /// Every fleet, in all namespaces unless -n names one
+    /// Apply to every fleet, in all namespaces unless -n is set
     #[arg(long, conflicts_with = "fleet")]
     pub all: bool,
-    /// Why; shown in Events and in the history
+    /// Reason, recorded in Events and in the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
-    /// How long to wait until everybody has stored it
+    /// How long to wait for all members to store the change
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,
     /// Which fleet.
@@ -63,19 +69,19 @@ pub struct ResumeArgs {
 /// `flagship switchover`.
 #[derive(Debug, Args)]
 pub struct SwitchoverArgs {
-    /// The member that is to lead [default: the best healthy one]
+    /// Member to move the lead to [default: the highest-ranked healthy standby]
     #[arg(long, value_name = "MEMBER")]
     pub to: Option<MemberName>,
-    /// Ask the leader who would get the lead and whether that one is fit; nothing moves
+    /// Show which member would become the leader and whether it is healthy, without moving the lead
     #[arg(long)]
     pub dry_run: bool,
-    /// Why; shown in Events and in the history
+    /// Reason, recorded in Events and in the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
-    /// Wait until the new leader's payload is ready, and show how far it is
+    /// Wait until the new leader's payload is ready, and show progress
     #[arg(long, num_args = 0..=1, default_missing_value = "true", default_value_t = true, require_equals = true, value_name = "BOOL", action = clap::ArgAction::Set)]
     pub wait: bool,
-    /// How long to wait
+    /// How long to wait for the new leader's payload to become ready
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,
     /// Which fleet.
@@ -86,10 +92,14 @@ pub struct SwitchoverArgs {
 /// `flagship undrain`, and the cluster of `flagship drain`.
 #[derive(Debug, Args)]
 #[non_exhaustive]
+#[command(mut_arg("fleet", crate::selection::flag))]
 pub struct DrainedCluster {
-    /// Context of the cluster, or in-cluster in a pod; all its namespaces, unless -n names one
+    /// Kubeconfig context of the cluster, or in-cluster when run in a pod. Covers all namespaces unless -n is set
     #[arg(value_name = "CLUSTER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub cluster: String,
+    /// Which fleet.
+    #[arg(long)]
+    pub fleet: Option<Callsign>,
     /// The other clusters.
     #[command(flatten)]
     pub others: ClusterArgs,
@@ -98,7 +108,7 @@ pub struct DrainedCluster {
 impl DrainedCluster {
     /// This cluster and the others.
     pub(crate) fn clusters(&self) -> ClusterArgs {
-        let mut clusters = self.others.whole();
+        let mut clusters = self.others.whole().of_fleet(self.fleet.as_ref());
         let is_named = |list: &String| list.split(',').any(|context| context.trim() == self.cluster);
         if self.cluster != IN_CLUSTER && !clusters.contexts.iter().any(is_named) {
             clusters.contexts.push(self.cluster.clone());
@@ -111,13 +121,13 @@ impl DrainedCluster {
 #[derive(Debug, Args)]
 #[non_exhaustive]
 pub struct DrainArgs {
-    /// How many payloads may be moving at a time
+    /// Maximum number of payloads to move concurrently
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub parallel: u16,
-    /// Only run each fleet's preflight; nothing is drained or moved
+    /// Run each fleet's preflight checks without draining or moving anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Why; shown by flagship status, in Events and in the history
+    /// Reason, shown by flagship status and recorded in Events and in the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
     /// How long to wait for each move
@@ -131,22 +141,22 @@ pub struct DrainArgs {
 /// `flagship drill`.
 #[derive(Debug, Args)]
 pub struct DrillArgs {
-    /// The member that is to lead for a while [default: the best healthy one]
+    /// Member to move the lead to during the drill [default: the highest-ranked healthy standby]
     #[arg(long, value_name = "MEMBER")]
     pub to: Option<MemberName>,
-    /// Only say what would happen; nothing moves
+    /// Show what would happen, without moving the lead
     #[arg(long)]
     pub dry_run: bool,
-    /// How long the payload stays there once it is ready
+    /// How long to keep the payload on that member once it is ready
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = flagship_types::parse_duration)]
     pub hold: Duration,
-    /// Why; shown in Events and in the history
+    /// Reason, recorded in Events and in the history
     #[arg(long, value_name = "TEXT", default_value = "drill", value_parser = reason)]
     pub reason: String,
     /// How long to wait for each move
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = CheckOutput::Table)]
     pub output: CheckOutput,
     /// Which fleet.
@@ -157,19 +167,19 @@ pub struct DrillArgs {
 /// `flagship fleet force-lead`.
 #[derive(Debug, Args)]
 pub struct ForceLeadArgs {
-    /// The member that is to lead [default: the only one of the clusters given whose daemon runs]
+    /// Member to make the leader [default: the only member in the selected clusters whose daemon is running]
     #[arg(long, value_name = "MEMBER")]
     pub to: Option<MemberName>,
-    /// The highest term that anybody knows, as in flagship status; the new one is above it
+    /// Highest term known to any member, as shown by flagship status; the new leader uses a higher one
     #[arg(long, value_name = "TERM")]
     pub above_term: u64,
-    /// Members that you have stopped for good, payload and all: everybody that cannot be reached and might lead
+    /// Members that you have permanently stopped, including their payloads. List every unreachable member that might be leading
     #[arg(long, value_name = "MEMBER[,MEMBER]", value_delimiter = ',', num_args = 0.., required = true)]
     pub i_have_stopped: Vec<MemberName>,
-    /// Why; shown in Events and in the history
+    /// Reason, recorded in Events and in the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: String,
-    /// How long to wait until it leads
+    /// How long to wait for the member to become the leader
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,
     /// Which fleet.
@@ -180,10 +190,10 @@ pub struct ForceLeadArgs {
 /// `flagship history`.
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
-    /// Only how leads began
+    /// Show only changes of leader
     #[arg(long)]
     pub leads: bool,
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
     /// Which fleet.
@@ -204,7 +214,7 @@ fn short_reason(text: &str) -> Result<String, String> {
     let text = reason(text)?;
     let most = flagship_types::Pause::MAX_REASON;
     if text.len() > most {
-        return Err(format!("at most {most} bytes: a sentence, not a report"));
+        return Err(format!("the reason must be at most {most} bytes"));
     }
     Ok(text)
 }

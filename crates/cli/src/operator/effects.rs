@@ -28,7 +28,7 @@ pub(super) async fn tell_what_stays(member: &Found) -> Result<(), Stop> {
     let name = &member.name;
     let payload = manifests::of(&member.cluster, &member.namespace, &member.spec).await;
     if let Some(names) = payload.ok().as_deref().and_then(manifests::staying) {
-        print(&format!("What stays in {name}, with its data: {names}\n"))?;
+        print(&format!("Left in {name} with their data, which is not copied: {names}\n"))?;
     }
     let lines = match effects(member).await {
         Ok(MoveEffects { kept, deleted, volumes, .. }) => {
@@ -38,7 +38,9 @@ pub(super) async fn tell_what_stays(member: &Found) -> Result<(), Stop> {
             lists.map(|(title, all)| format!("{title} in {name}: {}", all.join("; "))).collect()
         }
         Err(error) => {
-            vec![format!("Warning: cannot tell which keys, addresses and volumes {name} keeps: {error}")]
+            vec![format!(
+                "Warning: cannot determine which Secrets, addresses and volumes {name} retains: {error}"
+            )]
         }
     };
     lines.iter().try_for_each(|line| print(&format!("{}\n", as_text(line))))

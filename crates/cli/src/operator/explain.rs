@@ -47,8 +47,7 @@ pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
 /// Why this member leads, or does not.
 fn why(one: &Found, leader: Option<&Found>) -> String {
     if !one.alive {
-        return "its daemon does not run, as far as can be seen from here; what its status says is old"
-            .into();
+        return "its daemon appears to be down, so its status is stale".into();
     }
     let status = &one.status;
     let mut because = Vec::new();
@@ -61,7 +60,7 @@ fn why(one: &Found, leader: Option<&Found>) -> String {
         because
             .extend(began.and_then(|entry| entry.reason.as_ref()).map(|reason| format!("reason: {reason}")));
         if status.chosen {
-            because.push("an operator moved the lead here, so rank does not move it".into());
+            because.push("an administrator moved the lead here, so it does not fail back by rank".into());
         }
     }
     let config = conditions::get(&status.conditions, ConditionType::ConfigInForce);
@@ -73,10 +72,10 @@ fn why(one: &Found, leader: Option<&Found>) -> String {
             .map(|config| config.message.clone()),
     );
     if one.spec.candidate == Some(false) {
-        because.push("spec.candidate is false: it may not lead".into());
+        because.push("it cannot lead because spec.candidate is false".into());
     }
     if one.spec.suspend {
-        because.push("spec.suspend is true: it is left alone".into());
+        because.push("spec.suspend is true, so the daemon does not reconcile it".into());
     }
     if let Some(ready) =
         conditions::get(&status.conditions, ConditionType::Ready).filter(|ready| ready.status != "True")
@@ -84,7 +83,7 @@ fn why(one: &Found, leader: Option<&Found>) -> String {
     {
         because.push(format!("it is not ready ({}): {}", ready.reason, ready.message));
     }
-    if because.is_empty() { "its status says nothing yet".into() } else { because.join("; ") }
+    if because.is_empty() { "it has no status yet".into() } else { because.join("; ") }
 }
 
 /// Why it does not lead, though its rank is higher than the leader's.
@@ -97,20 +96,24 @@ fn outranks(one: &Found, leader: &Found) -> Option<String> {
     let failures = one.status.failed_lead.as_ref().map_or(0, |failed| failed.times);
     Some(if config.failback == "Manual" {
         format!(
-            "failback is Manual, so rank does not move the lead; an operator can: flagship switchover --to {}",
+            "failback is Manual, so its higher rank does not move the lead; to move it: flagship switchover --to {}",
             one.name
         )
     } else if leader.status.chosen {
-        format!("an operator moved the lead to {}, so rank does not move it", leader.name)
+        format!("an administrator moved the lead to {}, so it does not fail back by rank", leader.name)
     } else if config.pause.is_some() {
-        "the fleet is paused, so rank does not move the lead".into()
+        "the fleet is paused, so the lead does not fail back by rank".into()
     } else if failures >= i64::from(flagship_types::FAILURES_THAT_BAR_FAILBACK) {
         format!(
-            "the payload failed there {failures} times in a row, so rank no longer moves the lead; fix the cause, then run: flagship switchover --to {}",
+            "the payload failed there {failures} times in a row, so automatic failback is disabled; fix \
+             the cause, then run: flagship switchover --to {}",
             one.name
         )
     } else {
-        format!("its rank moves the lead to it once it has been healthy for {}", config.failback_delay)
+        format!(
+            "it has a higher rank, and takes the lead once it has been healthy for {}",
+            config.failback_delay
+        )
     })
 }
 
@@ -147,7 +150,7 @@ mod tests {
         assert!(outranks(&other, &first).unwrap().contains("2 times in a row"));
         assert_eq!(outranks(&first, &first), None);
         first.status.chosen = true;
-        assert!(outranks(&other, &first).unwrap().contains("an operator moved the lead to a"));
+        assert!(outranks(&other, &first).unwrap().contains("an administrator moved the lead to a"));
         first.status.configuration = Some(ConfigurationStatus { failback: "Manual".into(), ..config });
         assert!(outranks(&other, &first).unwrap().contains("flagship switchover"));
         other.spec.rank = 5;
@@ -179,6 +182,6 @@ mod tests {
         one.status.conditions = vec![condition("True", "Equal", "all is as it should be")];
         assert!(!why(&one, None).contains("all is as"), "that is no news");
         one.alive = false;
-        assert!(why(&one, None).contains("does not run"));
+        assert!(why(&one, None).contains("appears to be down"));
     }
 }

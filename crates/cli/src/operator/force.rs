@@ -37,19 +37,20 @@ fn target<'a>(args: &ForceLeadArgs, scene: &'a Scene) -> Result<&'a Found, Stop>
         (1, _) => Ok(fit.remove(0)),
         (0, Some(named)) => Err(Stop::new(
             Exit::NotFound,
-            format!(
-                "no daemon of {named} runs in the clusters given: give its cluster with --context, and start it"
-            ),
+            format!("no running daemon found for {named}: start it, and pass its cluster with --context"),
         )),
         (0, None) => Err(Stop::new(
             Exit::NotFound,
-            "no daemon of the fleet runs in the clusters given: give the cluster that is to lead with --context",
+            "no running daemon found for this fleet: pass the cluster that should lead with --context",
         )),
         (_, None) => {
             let names: Vec<_> = fit.iter().map(|one| one.name.as_str()).collect();
-            Err(Stop::new(Exit::Usage, format!("say who is to lead with --to: {}", names.join(", "))))
+            Err(Stop::new(
+                Exit::Usage,
+                format!("several members could lead ({}): select one with --to", names.join(", ")),
+            ))
         }
-        (_, Some(named)) => Err(Stop::failure(format!("two members are called {named}"))),
+        (_, Some(named)) => Err(Stop::failure(format!("two members are named {named}"))),
     }
 }
 
@@ -63,7 +64,8 @@ fn check(
     for (name, status, alive) in fleet {
         if *alive && stopped.iter().any(|stopped| stopped.as_str() == *name) {
             return Err(format!(
-                "{name} is not stopped: its daemon renews its Lease. Move the lead with: flagship switchover"
+                "{name} is not stopped: its daemon is still renewing its Lease. Use a normal switchover \
+                 instead: flagship switchover"
             ));
         }
         let vote = status.vote.as_ref().map(|vote| vote.term);
@@ -71,8 +73,8 @@ fn check(
         let known = known.and_then(|term| u64::try_from(term).ok()).unwrap_or_default();
         if known > above {
             return Err(format!(
-                "{name} knows term {known}, so {above} is not the highest: look at who led under it before you repeat \
-                 this with --above-term {known}"
+                "{name} knows term {known}, which is higher than --above-term {above}. Make sure that \
+                 the leader of that term is stopped, then retry with --above-term {known}"
             ));
         }
     }
@@ -85,7 +87,8 @@ fn warnings(stopped: &[MemberName], target: &Found, scene: &Scene) -> Vec<String
         let left = left_behind(&one.status);
         if left > 0 {
             warnings.push(format!(
-                "!! {} applied {} that nobody has deleted: if it still runs there, the payload runs twice from now on",
+                "!! {} still has {} of the payload on record. Unless you have stopped the payload there, \
+                 it will now run twice",
                 one.name,
                 counted(left, "object")
             ));
@@ -98,9 +101,10 @@ fn warnings(stopped: &[MemberName], target: &Found, scene: &Scene) -> Vec<String
         .map_or_else(|| target.spec.election.mode == Some(Mode::Quorum), |config| config.mode == "Quorum");
     if quorum {
         warnings.push(format!(
-            "!! This fleet runs in mode Quorum, which never has two payloads. A lead by force gives that up: {} leads \
-             without a majority, by its own vote alone, and the other voters are added again one at a time when they \
-             answer. If anybody whom you named still runs its payload, there are two. Nothing but your word prevents that",
+            "!! Forcing the lead bypasses Quorum mode's guarantee that the payload never runs twice. {} \
+             will lead with only its own vote; the other voters are added back one at a time as they \
+             reconnect. If any member in --i-have-stopped is still running its payload, two copies will \
+             run. Flagship cannot verify this",
             target.name
         ));
     }
@@ -114,7 +118,7 @@ async fn wait(scene: &Scene, target: &Found, timeout: Duration) -> Result<Exit, 
         match target.read().await {
             Ok(status) if status.role.as_deref() == Some("Leader") => {
                 let term = status.held_term.unwrap_or_default();
-                scene.say(&format!("{} leads under term {term}. See: flagship status", target.name))?;
+                scene.say(&format!("{} is the leader in term {term}. See: flagship status", target.name))?;
                 return Ok(Exit::Success);
             }
             Ok(status) => last.insert("role", status.role.unwrap_or_default()),
@@ -123,7 +127,7 @@ async fn wait(scene: &Scene, target: &Found, timeout: Duration) -> Result<Exit, 
         if Instant::now() >= until {
             let said: Vec<_> = last.iter().map(|(what, said)| format!("{what} {said}")).collect();
             return Err(Stop::failure(format!(
-                "{} does not lead after {} ({}). See: flagship status -w",
+                "timed out waiting for {} to become the leader after {} ({}). Watch it: flagship status -w",
                 target.name,
                 format_duration(timeout),
                 said.join(", ")

@@ -40,7 +40,7 @@ pub(crate) async fn run(args: &HistoryArgs) -> Result<Exit, Stop> {
     let scene = Scene::look(&args.fleet.clusters, args.fleet.fleet.as_ref()).await?;
     let entries = entries(&scene, args.leads);
     let broken =
-        |error: &dyn std::fmt::Display| Stop::failure(format!("the history cannot be written: {error}"));
+        |error: &dyn std::fmt::Display| Stop::failure(format!("cannot serialize the history: {error}"));
     let now = Timestamp::now();
     let text = match args.output {
         Output::Table | Output::Wide => {
@@ -79,7 +79,7 @@ fn entries(scene: &Scene, leads: bool) -> Vec<Entry> {
 
 fn render(entries: &[Entry], now: Timestamp, phases: bool, style: Style) -> String {
     if entries.is_empty() {
-        return "nothing happened yet\n".into();
+        return "no events recorded yet\n".into();
     }
     let mut head = vec!["TIME", "AGO", "MEMBER", "TERM", "WHAT", "WHY"];
     if phases {

@@ -30,7 +30,7 @@ pub(crate) async fn pause(args: &PauseArgs) -> Result<Exit, Stop> {
             (None, _) => pause_one(scene, args).await,
         }
     });
-    for_all(&survey, work.collect(), "paused").await
+    for_all(&survey, work.collect(), true).await
 }
 
 pub(crate) async fn resume(args: &ResumeArgs) -> Result<Exit, Stop> {
@@ -44,7 +44,7 @@ pub(crate) async fn resume(args: &ResumeArgs) -> Result<Exit, Stop> {
             None => print("not paused\n").map(|()| Exit::Success),
         }
     });
-    for_all(&survey, work.collect(), "resumed").await
+    for_all(&survey, work.collect(), false).await
 }
 
 async fn survey(choice: &FleetChoice) -> Result<Survey, Stop> {
@@ -58,7 +58,7 @@ async fn survey(choice: &FleetChoice) -> Result<Survey, Stop> {
 async fn for_all(
     survey: &Survey,
     work: Vec<impl Future<Output = Result<Exit, Stop>>>,
-    done: &str,
+    pause: bool,
 ) -> Result<Exit, Stop> {
     let mut reporting = Vec::new();
     for (scene, work) in survey.scenes.iter().zip(work) {
@@ -78,15 +78,18 @@ async fn for_all(
             tally.fail(scene, &stop.message);
         }
     }
-    let all = format!("{} {done}", counted(survey.scenes.len(), "fleet"));
-    tally.finish(survey, &all, &format!("Not every fleet is {done}"))
+    let (done, before) = if pause { ("paused", "already paused") } else { ("resumed", "not paused") };
+    let unchanged = survey.scenes.iter().filter(|scene| scene.view.pause.is_some() == pause).count();
+    let others = if unchanged == 0 { String::new() } else { format!(", {unchanged} {before}") };
+    let all = format!("{} {done}{others}", counted(survey.scenes.len() - unchanged, "fleet"));
+    tally.finish(survey, &all, &format!("Some fleets were not {done}"))
 }
 
 async fn pause_one(scene: &Scene, args: &PauseArgs) -> Result<Exit, Stop> {
     let leader = scene.leader()?;
     leader.command(OrderKind::Pause, &order(&args.reason)).await?;
     let (leader, callsign) = (&leader.name, &scene.view.callsign);
-    print(&format!("{leader}, who leads, has paused fleet {callsign}: {}\n", args.reason))?;
+    print(&format!("fleet {callsign} paused by its leader, {leader}: {}\n", args.reason))?;
     stored(scene, leader, true, args.timeout).await
 }
 
@@ -94,7 +97,7 @@ async fn resume_one(scene: &Scene, args: &ResumeArgs) -> Result<Exit, Stop> {
     let (callsign, reason) = (&scene.view.callsign, args.reason.as_deref().unwrap_or_default());
     if let Ok(leader) = scene.leader() {
         leader.command(OrderKind::Resume, &order(reason)).await?;
-        print(&format!("{}, who leads, has resumed fleet {callsign}\n", leader.name))?;
+        print(&format!("fleet {callsign} resumed by its leader, {}\n", leader.name))?;
         return stored(scene, &leader.name, false, args.timeout).await;
     }
     // Nobody that can be asked leads: each member knows itself whether anybody else does.
@@ -119,10 +122,13 @@ async fn resume_one(scene: &Scene, args: &ResumeArgs) -> Result<Exit, Stop> {
             .collect();
         return Err(Stop::failure(format!("fleet {callsign} was not resumed\n{}", why.join("\n"))));
     }
-    print(&format!("nobody leads fleet {callsign}: {} may take the lead now\n", accepted.join(", ")))?;
+    print(&format!(
+        "fleet {callsign} has no leader; an election is now allowed on {}\n",
+        accepted.join(", ")
+    ))?;
     let until = Instant::now() + args.timeout;
     let leader = wait_for_leader(scene, &accepted, until).await?;
-    print(&format!("{leader} leads\n"))?;
+    print(&format!("{leader} is the leader\n"))?;
     stored(scene, &leader, false, until.saturating_duration_since(Instant::now())).await
 }
 
@@ -147,7 +153,7 @@ async fn wait_for_leader(scene: &Scene, told: &[&str], until: Instant) -> Result
         }
         if Instant::now() >= until {
             return Err(Stop::failure(format!(
-                "{} may take the lead, and did not yet. {}\nSee how it goes on with: flagship status -w",
+                "timed out waiting for a leader after resuming {}. {}\nWatch the election: flagship status -w",
                 told.join(", "),
                 waits.join("\n")
             )));
@@ -183,9 +189,9 @@ async fn stored(scene: &Scene, leader: &str, paused: bool, timeout: Duration) ->
             return tell(&result, paused);
         }
         if late {
-            let what = if paused { "the pause" } else { "the end of the pause" };
+            let what = if paused { "the pause" } else { "the resume" };
             return Err(Stop::failure(format!(
-                "{} has not stored {what} yet: is its API server there? See: flagship status",
+                "timed out waiting for {} to store {what}; its API server may be unreachable. See: flagship status",
                 leader.name
             )));
         }
@@ -211,7 +217,7 @@ fn who<'a>(
     let mut stored = Stored { yes: vec![leader.to_owned()], ..Stored::default() };
     let is_known = |name: &String| status.members.iter().any(|row| row.name == *name);
     let unknown = status.configuration_missing.iter().filter(|name| !is_known(name));
-    stored.absent.extend(unknown.map(|name| format!("{name} (a voter that was never seen)")));
+    stored.absent.extend(unknown.map(|name| format!("{name} (a voter that has never connected)")));
     for row in status.members.iter().filter(|row| row.name != leader && row.state != "Left") {
         let missing = status.configuration_missing.contains(&row.name) || lags.contains(&row.name.as_str());
         match (missing, row.state.as_str()) {
@@ -224,16 +230,16 @@ fn who<'a>(
 }
 
 fn tell(stored: &Stored, paused: bool) -> Result<Exit, Stop> {
-    let what = if paused { "the pause" } else { "the end of the pause" };
+    let what = if paused { "the pause" } else { "the resume" };
     print(&format!("stored by {}\n", stored.yes.join(", ")))?;
     if !stored.absent.is_empty() {
         let names = stored.absent.join(", ");
-        print(&format!("not there, told when back: {names}\n"))?;
+        print(&format!("unreachable, will be notified when they reconnect: {names}\n"))?;
     }
     if stored.no.is_empty() {
         return Ok(Exit::Success);
     }
-    print(&format!("NOT STORED YET by {}: until it is, they do not know of {what}\n", stored.no.join(", ")))?;
+    print(&format!("NOT STORED YET by {}: {what} is not in effect there\n", stored.no.join(", ")))?;
     Ok(Exit::Failure)
 }
 
@@ -270,7 +276,7 @@ mod tests {
         let expected = Stored {
             yes: vec!["a".into(), "f".into()],
             no: vec!["b".into(), "c".into()],
-            absent: vec!["ghost (a voter that was never seen)".into(), "d (Down)".into()],
+            absent: vec!["ghost (a voter that has never connected)".into(), "d (Down)".into()],
         };
         assert_eq!(who("a", &leader, asked.into_iter()), expected);
         assert_eq!(tell(&expected, true).unwrap(), Exit::Failure);

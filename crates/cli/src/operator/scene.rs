@@ -18,6 +18,7 @@ use crate::cluster::{Cluster, ClusterError, member_name};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
+use crate::selection::ambiguous;
 use crate::status::view::FleetView;
 use crate::style::{INDENT, Style, wrap};
 
@@ -51,9 +52,13 @@ pub(crate) struct Scene {
 
 impl Scene {
     pub(crate) async fn look(args: &ClusterArgs, fleet: Option<&Callsign>) -> Result<Self, Stop> {
-        let Survey { scenes, unreachable, .. } = Survey::of(args).await;
-        let hints = Hints::new(args).of_fleet(fleet.map(Callsign::as_str));
-        Ok(Self { hints, ..choose(scenes, fleet, &unreachable)? })
+        let args = args.of_fleet(fleet);
+        let Survey { mut scenes, unreachable, .. } = Survey::of(&args).await;
+        if scenes.len() > 1 {
+            return Err(ambiguous(scenes.iter().map(|scene| scene.view.callsign.as_str())));
+        }
+        let scene = scenes.pop().ok_or_else(|| not_found(args.fleet.as_ref(), &unreachable))?;
+        Ok(Self { hints: Hints::new(&args), ..scene })
     }
 
     /// Prints a paragraph, as wide as the terminal and with commands that can be pasted.
@@ -75,14 +80,15 @@ impl Scene {
             [] => match &view.followed {
                 Some(name) => Err(self.elsewhere(name)),
                 None => Err(Stop::failure(format!(
-                    "nobody leads fleet {}: see what it waits for with: flagship status -w",
+                    "fleet {} has no leader. See what its members are waiting for: flagship status -w",
                     view.callsign
                 ))),
             },
             several => {
                 let names: Vec<_> = several.iter().map(|leader| leader.member.as_str()).collect();
                 Err(Stop::failure(format!(
-                    "{} lead at once: restore the network between them first; they then settle it alone",
+                    "split brain: {} lead at the same time. Restore the network between them first; one \
+                     of them then steps down automatically",
                     names.join(" and ")
                 )))
             }
@@ -91,7 +97,8 @@ impl Scene {
 
     fn elsewhere(&self, leader: &str) -> Stop {
         let mut message = format!(
-            "{leader} leads, and its cluster is none of those that were asked: add it with --context. To find it: flagship status --discover"
+            "the cluster of the leader, {leader}, is unreachable or not in --context. Find its context: \
+             flagship status --discover"
         );
         for (context, reason) in &self.unreachable {
             message = format!("{message}\n{context}: {reason}");
@@ -101,30 +108,13 @@ impl Scene {
     }
 }
 
-fn choose(
-    mut fleets: Vec<Scene>,
-    wanted: Option<&Callsign>,
-    unreachable: &[(String, String)],
-) -> Result<Scene, Stop> {
-    if let Some(wanted) = wanted {
-        fleets.retain(|fleet| fleet.view.callsign == wanted.as_str());
-    }
-    if fleets.len() > 1 {
-        let names: Vec<_> = fleets.iter().map(|fleet| fleet.view.callsign.as_str()).collect();
-        let message =
-            format!("the clusters hold several fleets: name one with --fleet: {}", names.join(", "));
-        return Err(Stop::new(Exit::Usage, message));
-    }
-    fleets.pop().ok_or_else(|| not_found(wanted, unreachable))
-}
-
 pub(super) fn not_found(wanted: Option<&Callsign>, unreachable: &[(String, String)]) -> Stop {
     let mut message = match wanted {
-        Some(wanted) => format!("no MultiCluster of fleet {wanted} was found"),
-        None => "no MultiCluster was found".to_owned(),
+        Some(wanted) => format!("no MultiCluster of fleet {wanted} found"),
+        None => "no MultiCluster found".to_owned(),
     };
     message.push_str(
-        " in these contexts and namespaces (--context, -A). To look everywhere: flagship status --discover",
+        " in the selected contexts and namespaces (--context, -n, -A). Search all of them: flagship status --discover",
     );
     for (context, reason) in unreachable {
         message = format!("{message}\n{context}: {reason}");
@@ -199,8 +189,8 @@ impl Found {
                 // Left there, it would undo a later switchover once a daemon understands it.
                 self.annotate(json!({ BY_RANK_ANNOTATION: null })).await?;
                 return Err(Stop::failure(format!(
-                    "{} still holds the lead against a higher rank. If its daemon is older than this command, an \
-                     edit of any member's rank ends that",
+                    "the lead is still pinned to {}, so it will not fail back by rank. Its daemon may be \
+                     too old to unpin it; in that case, change any member's spec.rank",
                     self.name
                 )));
             }
@@ -225,8 +215,9 @@ impl Found {
             }
             if Instant::now() >= until {
                 return Err(Stop::failure(format!(
-                    "{} did not answer within {}s: the order stands in the annotation {key} of its object and is \
-                     carried out when its daemon reads it. Take it back with: {} annotate mc -n {} {} {key}-",
+                    "timed out waiting for {} to respond ({}s). The request stays in the annotation \
+                     {key} on its MultiCluster, and runs when its daemon reads it. To cancel it: {} \
+                     annotate mc -n {} {} {key}-",
                     self.name,
                     timeout.as_secs(),
                     self.cluster.kubectl,

@@ -10,6 +10,7 @@ use crate::cluster::connect;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
+use crate::selection::select;
 use crate::status::ask;
 use crate::status::view::StatusView;
 use crate::style::{INDENT, Style, printable, wrap};
@@ -27,7 +28,9 @@ impl Survey {
     pub(super) async fn of(args: &ClusterArgs) -> Self {
         let connections = connect(args).await;
         let answers = ask(&connections).await;
-        let StatusView { fleets, unreachable, .. } = StatusView::new(&answers, Timestamp::now());
+        let StatusView { mut fleets, unreachable, .. } = StatusView::new(&answers, Timestamp::now());
+        // Again, because only one of the clusters may have the exact name.
+        select(&mut fleets, args.fleet.as_ref(), |fleet| fleet.callsign.clone());
         let unreachable: Vec<_> = unreachable.into_iter().map(|one| (one.context, one.reason)).collect();
         let hints = Hints::new(args);
         let mut scenes = BTreeMap::new();

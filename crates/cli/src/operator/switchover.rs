@@ -2,14 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{ConditionType, HistoryEntry, MultiClusterStatus, OrderAnswer, OrderKind, conditions};
+use flagship_k8s_api::{
+    ConditionType, HistoryEntry, MultiClusterStatus, OperatorOrder, OrderAnswer, OrderKind, conditions,
+};
 use flagship_types::{MemberName, format_duration};
 
 use super::args::SwitchoverArgs;
 use super::scene::{Found, POLL, Scene, order};
 use crate::exit::{Exit, Stop};
-use crate::heirs::heirs;
-use crate::hints::as_text;
+use crate::heirs::{Unfit, heirs, trouble};
+use crate::hints::{as_text, quoted};
 use crate::operator::effects::tell_what_stays;
 use crate::out::print;
 
@@ -20,12 +22,7 @@ pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
     order.to = args.to.clone().map(flagship_k8s_api::MemberNameText);
     order.dry_run = args.dry_run;
     let began = Instant::now();
-    let answer = leader.command(OrderKind::Switchover, &order).await.map_err(|refused| {
-        // The leader knows who is not fit, and each of them why.
-        let unfit = unfit(&scene, leader, args.to.as_ref(), &refused.message);
-        let lines = [refused.message].into_iter().chain(unfit);
-        Stop { message: lines.collect::<Vec<_>>().join("\n"), exit: refused.exit }
-    })?;
+    let answer = request(&scene, leader, &order).await?;
     print_warnings(&answer)?;
     let target = answer.target.unwrap_or_default();
     if let Some(note) = scene.find(&target).and_then(|target| other_settings(&target.name, &target.status)) {
@@ -33,20 +30,33 @@ pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
     }
     if args.dry_run {
         print(&format!(
-            "{} leads, and {target} is fit: {}. Nothing was changed\n",
+            "{} is the leader, and {target} can take over: {}. Nothing was changed\n",
             leader.name,
             answer.message.split(OrderAnswer::WARNING).next().unwrap_or_default()
         ))?;
         tell_what_stays(leader).await?;
         return Ok(Exit::Success);
     }
-    print(&format!("{} leads and hands over to {target}\n", leader.name))?;
+    print(&format!("{} is handing over the lead to {target}\n", leader.name))?;
     if !args.wait {
-        scene.say("Watch it with: flagship status -w")?;
+        scene.say("Watch the progress: flagship status -w")?;
         return Ok(Exit::Success);
     }
     let status = follow(&scene, leader, &target, began, args.timeout).await?;
     finish(&target, status.as_ref())
+}
+
+/// Requests a switchover. The leader knows who cannot take over, and each of those members why, so a refusal has both.
+pub(super) async fn request(
+    scene: &Scene,
+    leader: &Found,
+    order: &OperatorOrder,
+) -> Result<OrderAnswer, Stop> {
+    leader.command(OrderKind::Switchover, order).await.map_err(|refused| {
+        let unfit = unfit(scene, leader, order.to.as_ref().map(|to| &to.0), &refused.message);
+        let lines = [refused.message].into_iter().chain(unfit);
+        Stop { message: lines.collect::<Vec<_>>().join("\n"), exit: refused.exit }
+    })
 }
 
 /// Prints the preflight's warnings.
@@ -58,14 +68,30 @@ pub(super) fn warnings(answer: &OrderAnswer) -> impl Iterator<Item = String> {
     answer.message.split(OrderAnswer::WARNING).skip(1).map(|warning| format!("Warning: {}", as_text(warning)))
 }
 
-/// Why the member that was named cannot lead now, or any: as `explain` and `check` say it.
+/// Why the named member, or any, cannot lead now, without repeating `refusal`.
 pub(super) fn unfit(scene: &Scene, leader: &Found, to: Option<&MemberName>, refusal: &str) -> Vec<String> {
     let own = |name: &str| scene.find(name).map(|found| &found.status);
     let mut unfit = heirs((&leader.name, &leader.status), own).unfit;
     unfit.retain(|heir| to.is_none_or(|to| heir.name == to.as_str()));
     // A fresh result replaces what the status says.
     unfit.retain(|heir| !refusal.contains(&format!("preflight failed in {}:", heir.name)));
-    unfit.into_iter().map(|heir| heir.why).collect()
+    let news = |heir: Unfit| match refusal.contains(&heir.seen) {
+        true => own(&heir.name).and_then(trouble).map(|trouble| format!("{} reports: {trouble}", heir.name)),
+        false => Some(heir.why),
+    };
+    let targets = scene
+        .found
+        .iter()
+        .filter(|one| one.name != leader.name && to.is_none_or(|to| one.name == to.as_str()));
+    unfit.into_iter().filter_map(news).chain(targets.filter_map(drained)).collect()
+}
+
+/// The leader knows only that a drained member is no candidate.
+fn drained(member: &Found) -> Option<String> {
+    let reason = as_text(&member.drain.as_ref()?.reason);
+    let reason = if reason.is_empty() { reason } else { format!(" ({reason})") };
+    let context = quoted(&member.cluster.context);
+    Some(format!("{} is drained{reason}. To let it lead again: flagship undrain {context}", member.name))
 }
 
 /// The settings of the leader's object are in force for the whole fleet, so that a move may change the mode.
@@ -73,7 +99,7 @@ pub(super) fn other_settings(target: &str, status: &MultiClusterStatus) -> Optio
     let config = conditions::get(&status.conditions, ConditionType::ConfigInForce);
     let differs = config.filter(|config| config.status == "False" && config.reason == "Differs")?;
     Some(format!(
-        "NOTE: once {target} leads, the election settings of its object are in force for the whole fleet. Now {}\n",
+        "NOTE: once {target} leads, its spec.election applies to the whole fleet. Currently, {}\n",
         differs.message
     ))
 }
@@ -96,9 +122,9 @@ impl Step {
 
     fn says(self, leader: &str, target: &str) -> String {
         match self {
-            Self::Asked => format!("{leader} agreed"),
-            Self::Stopping => format!("{leader} stops its payload"),
-            Self::Gone => format!("the payload of {leader} is gone"),
+            Self::Asked => format!("{leader} accepted the switchover"),
+            Self::Stopping => format!("{leader} is stopping its payload"),
+            Self::Gone => format!("{leader} has stopped its payload"),
             Self::Released => format!("{leader} released the lead"),
             Self::Elected => format!("{target} was elected"),
             Self::Applied => format!("{target} applied the payload"),
@@ -132,7 +158,7 @@ impl Sight<'_> {
         let now = old.leader.as_deref().filter(is_other)?;
         let returned = lead_of(old).is_some_and(|lead| lead.reason.as_deref() == Some("Unhealthy"));
         let cause = if returned {
-            "gave it back because the payload did not come to serve there"
+            "handed it back because the payload did not start serving there"
         } else {
             "did not take or keep it"
         };
@@ -240,14 +266,14 @@ pub(super) fn lead_of(status: &MultiClusterStatus) -> Option<&HistoryEntry> {
 fn finish(target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Stop> {
     let Some(status) = status else {
         print(&format!(
-            "{target} leads; its cluster was not asked whether its payload is ready: add it with --context\n"
+            "{target} is the leader; to also wait for its payload to become ready, add its cluster to --context\n"
         ))?;
         return Ok(Exit::Success);
     };
     if let Some(lead) = lead_of(status) {
         print(&format!("{}\n", lead.message))?;
     }
-    print("Rank does not move the lead back: an operator or a failure does\n")?;
+    print("The lead will not fail back by rank: only another switchover or a failure moves it\n")?;
     Ok(Exit::Success)
 }
 
@@ -257,9 +283,10 @@ fn late(leader: &Found, target: &str, timeout: Duration, sight: Sight<'_>) -> St
         None => (leader.name.as_str(), sight.old),
     };
     let ready = status.and_then(|status| conditions::get(&status.conditions, ConditionType::Ready));
-    let says = ready.map(|ready| format!(". {name} says: {}", ready.message)).unwrap_or_default();
+    let says = ready.map(|ready| format!(". {name} reports: {}", ready.message)).unwrap_or_default();
     Stop::failure(format!(
-        "after {} {target} is not ready as the leader yet, and the move goes on{says}. See: flagship status -w",
+        "timed out after {} waiting for {target} to lead with a ready payload; the switchover \
+         continues{says}. Watch it: flagship status -w",
         format_duration(timeout)
     ))
 }

@@ -22,7 +22,7 @@ pub enum PayloadCommand {
 }
 
 /// What is looked at.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct InputArgs {
     /// File or directory with manifests, or with MultiClusters whose payload to use; - reads standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-", required = true)]
@@ -64,7 +64,8 @@ pub struct RenderArgs {
 }
 
 /// `flagship payload diff`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
+#[command(mut_arg("fleet", crate::selection::flag))]
 pub struct DiffArgs {
     /// What is looked at.
     #[command(flatten)]
@@ -76,8 +77,14 @@ pub struct DiffArgs {
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
     /// Namespace for a MultiCluster that sets none [default: the namespace that all manifests share, otherwise the context's]
-    #[arg(short, long, value_name = "NAMESPACE")]
+    #[arg(short, long, value_name = "NAMESPACE", conflicts_with = "all_namespaces")]
     pub namespace: Option<String>,
+    /// Look for MultiClusters in all namespaces
+    #[arg(short = 'A', long)]
+    pub all_namespaces: bool,
+    /// Which fleet.
+    #[arg(long)]
+    pub fleet: Option<flagship_types::Callsign>,
 }
 
 impl DiffArgs {
@@ -87,6 +94,8 @@ impl DiffArgs {
             kubeconfig: self.kubeconfig.clone(),
             contexts: self.context.iter().cloned().collect(),
             namespace: self.namespace.clone(),
+            all_namespaces: self.all_namespaces,
+            fleet: self.fleet.clone(),
             ..ClusterArgs::default()
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn beside(
         SourceKind::ConfigMap => typed(holder).map(keys_of_config_map),
     };
     Some(
-        keys.map_err(|error| format!("{}: {what} cannot be read: {error}", holder.place)).and_then(|keys| {
+        keys.map_err(|error| format!("{}: cannot parse {what}: {error}", holder.place)).and_then(|keys| {
             SourceText::from_key(keys, &key.key, path, what).map_err(|error| error.to_string())
         }),
     )

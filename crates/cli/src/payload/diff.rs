@@ -17,6 +17,7 @@ use crate::cluster::{Cluster, ClusterError, connect};
 use crate::connect::settings::allows_cross_namespace;
 use crate::exit::{Exit, Stop};
 use crate::out::print;
+use crate::selection::ambiguous;
 use crate::style::Style;
 
 pub(super) async fn run(args: &DiffArgs) -> Result<Exit, Stop> {
@@ -33,6 +34,7 @@ pub(super) async fn run(args: &DiffArgs) -> Result<Exit, Stop> {
 async fn changes(args: &DiffArgs) -> Result<Changes, Stop> {
     let texts = files::read(&args.input)?;
     let cluster = cluster(args).await?;
+    let args = &aimed(args, &cluster).await?;
     let usual = cluster.namespace.clone().unwrap_or_default();
     let input = Input::of(texts, &args.input, args.namespace.as_deref(), &usual)?;
     let mut payload = only(input.payloads)?;
@@ -56,6 +58,29 @@ pub(super) async fn of_member(
     // A daemon that cannot be read refuses such objects itself.
     let is_confined = matches!(daemon, Ok(Some(daemon)) if !allows_cross_namespace(&daemon));
     compare(cluster, &payload, Some(object), Reach { cross_namespace: !is_confined }).await
+}
+
+/// Turns `--fleet` and `-A` into the name and namespace of the MultiCluster that they find.
+async fn aimed(args: &DiffArgs, cluster: &Cluster) -> Result<DiffArgs, Stop> {
+    let mut args = args.clone();
+    if args.fleet.is_none() && !args.all_namespaces {
+        return Ok(args);
+    }
+    let context = &cluster.context;
+    let mut objects = cluster.objects().await.map_err(|error| unreachable(context, &error))?;
+    objects.retain(|object| args.input.name.is_none() || object.metadata.name == args.input.name);
+    if objects.len() > 1 {
+        let fleets: Vec<String> = objects.iter().map(MultiCluster::fleet).collect();
+        return Err(ambiguous(fleets.iter().map(String::as_str)));
+    }
+    let Some(object) = objects.pop() else {
+        let message = format!(
+            "{context}: no MultiCluster matches --fleet and --name in the selected namespaces (-n, -A)"
+        );
+        return Err(Stop::new(Exit::NotFound, message));
+    };
+    (args.input.name, args.namespace) = (object.metadata.name, object.metadata.namespace);
+    Ok(args)
 }
 
 async fn cluster(args: &DiffArgs) -> Result<Cluster, Stop> {

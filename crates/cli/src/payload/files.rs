@@ -17,14 +17,16 @@ pub(crate) fn read(args: &InputArgs) -> Result<Vec<SourceText>, Stop> {
     for path in &args.files {
         if path.as_os_str() == "-" {
             let bytes = read_bounded(std::io::stdin().lock())
-                .map_err(|error| Stop::new(Exit::Usage, format!("standard input cannot be read: {error}")))?;
+                .map_err(|error| Stop::new(Exit::Usage, format!("cannot read standard input: {error}")))?;
             texts.push(text("standard input".into(), bytes)?);
         } else if path.is_dir() {
             let files = within(path, args.recursive)?;
             if files.is_empty() {
-                let deeper = if args.recursive { "" } else { ", or -R if they are in folders of it" };
-                let message =
-                    format!("{} holds no *.yaml, *.yml or *.json: name the files{deeper}", path.display());
+                let deeper = if args.recursive { "" } else { ", or add -R to search subdirectories" };
+                let message = format!(
+                    "{} contains no *.yaml, *.yml or *.json files: pass the files by name{deeper}",
+                    path.display()
+                );
                 return Err(Stop::new(Exit::NotFound, message));
             }
             texts.extend(files.iter().map(|file| read_file(file)).collect::<Result<Vec<_>, _>>()?);
@@ -72,11 +74,13 @@ fn read_bounded(source: impl Read) -> std::io::Result<Vec<u8>> {
 fn unreadable(path: &Path, error: &std::io::Error) -> Stop {
     match error.kind() {
         std::io::ErrorKind::NotFound => {
-            let message =
-                format!("{} does not exist: give a file, a folder, or - for standard input", path.display());
+            let message = format!(
+                "{} does not exist: pass a file, a directory, or - for standard input",
+                path.display()
+            );
             Stop::new(Exit::NotFound, message)
         }
-        _ => Stop::new(Exit::Usage, format!("{} cannot be read: {error}", path.display())),
+        _ => Stop::new(Exit::Usage, format!("cannot read {}: {error}", path.display())),
     }
 }
 

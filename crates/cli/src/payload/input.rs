@@ -102,14 +102,14 @@ impl Unusable {
             // Its own sentence speaks of a MultiCluster.
             ParseError::Empty => {
                 let origins: Vec<&str> = texts.iter().map(|text| text.origin.as_str()).collect();
-                format!("{} holds no Kubernetes object: write at least one into it", origins.join(", "))
+                format!("no Kubernetes objects found in {}: a payload needs at least one", origins.join(", "))
             }
             error => error.to_string(),
         };
         match self {
             Self::Text(errors, texts) => errors.iter().map(|error| sentence(error, texts)).collect(),
             Self::NoSuchName(names) => {
-                vec![format!("--name is that of no MultiCluster here: there is {names}")]
+                vec![format!("--name matches no MultiCluster in the input; found: {names}")]
             }
         }
     }

@@ -24,7 +24,7 @@ pub(super) fn run(args: &LintArgs) -> Result<Exit, Stop> {
         CheckOutput::Table => report.render(Style::detect()),
         CheckOutput::Json => {
             let json = serde_json::to_string_pretty(&report);
-            json.map_err(|error| Stop::failure(format!("the report cannot be written: {error}")))? + "\n"
+            json.map_err(|error| Stop::failure(format!("cannot serialize the report: {error}")))? + "\n"
         }
     })?;
     Ok(if report.failures > 0 { Exit::Failure } else { Exit::Success })
@@ -55,7 +55,7 @@ impl Finding {
         match (&self.namespace, &self.multicluster) {
             (Some(namespace), Some(name)) => format!("payload of MultiCluster {namespace}/{name}"),
             (Some(namespace), None) => format!("payload in namespace {namespace}"),
-            (None, _) => "what was given cannot be read".into(),
+            (None, _) => "cannot parse the input".into(),
         }
     }
 }
@@ -121,9 +121,9 @@ impl Report {
             let _ = writeln!(out, "  {mark}  {}", printable(&finding.message));
         }
         let (tone, verdict) = match (self.failures, self.warnings) {
-            (0, 0) => (Tone::Good, "the payload can be used"),
-            (0, _) => (Tone::Warning, "the payload can be used; read the warnings"),
-            _ => (Tone::Bad, "the payload cannot be used"),
+            (0, 0) => (Tone::Good, "the payload is valid"),
+            (0, _) => (Tone::Warning, "the payload is valid, with warnings"),
+            _ => (Tone::Bad, "the payload is invalid"),
         };
         let (objects, warnings) = (counted(self.objects, "object"), counted(self.warnings, "warning"));
         let _ =

@@ -35,8 +35,8 @@ fn write(out: &mut String, payload: &Payload, outlook: &Outlook) -> Result<(), S
     // Writing to a String does not fail.
     let _ = writeln!(
         out,
-        "# {count} of MultiCluster {}/{}, in the order of applying. In place of {TERM_ANNOTATION} {} comes the term of the \
-         leader.",
+        "# {count} of MultiCluster {}/{}, in apply order. The daemon replaces the value {} of \
+         {TERM_ANNOTATION} with the leader's term.",
         owner.namespace,
         owner.name,
         Term::NONE
@@ -46,7 +46,7 @@ fn write(out: &mut String, payload: &Payload, outlook: &Outlook) -> Result<(), S
     }
     for object in objects {
         let yaml = serde_saphyr::to_string(&object.body(Term::NONE))
-            .map_err(|error| Stop::failure(format!("{} cannot be written as YAML: {error}", object.id)))?;
+            .map_err(|error| Stop::failure(format!("cannot serialize {} as YAML: {error}", object.id)))?;
         let _ = write!(out, "---\n# {}\n{yaml}", printable(&object.place.to_string()));
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(super) fn text(changes: &Changes, style: Style) -> Result<String, Stop> {
     let mut out = String::new();
     for change in &changes.changes {
         let yaml = |side: &Option<Value>| side.as_ref().map(serde_saphyr::to_string).transpose();
-        let broken = |error| Stop::failure(format!("{} cannot be written as YAML: {error}", change.id));
+        let broken = |error| Stop::failure(format!("cannot serialize {} as YAML: {error}", change.id));
         let (before, after) = (yaml(&change.before).map_err(broken)?, yaml(&change.after).map_err(broken)?);
         let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
         let (old, new) = heads(change);
@@ -27,7 +27,10 @@ pub(super) fn text(changes: &Changes, style: Style) -> Result<String, Stop> {
         }
     }
     for id in &changes.stay {
-        let _ = writeln!(out, "# {id} left the payload and stays in the cluster: data is never deleted");
+        let _ = writeln!(
+            out,
+            "# {id} is no longer in the payload but stays in the cluster: Flagship does not prune data"
+        );
     }
     Ok(out)
 }
@@ -76,8 +79,7 @@ mod tests {
         ];
         let changes = Changes { changes, stay: vec![id("PersistentVolumeClaim", "data")] };
         let text = text(&changes, Style::PLAIN).unwrap();
-        let expected = "\
---- ConfigMap shop/web (in the cluster)
+        let expected = "--- ConfigMap shop/web (in the cluster)
 +++ ConfigMap shop/web (with the payload)
 @@ -1,4 +1,4 @@
  data:
@@ -93,7 +95,7 @@ mod tests {
 +++ /dev/null
 @@ -1 +0,0 @@
 -kind: ConfigMap
-# PersistentVolumeClaim shop/data left the payload and stays in the cluster: data is never deleted
+# PersistentVolumeClaim shop/data is no longer in the payload but stays in the cluster: Flagship does not prune data
 ";
         assert_eq!(text, expected);
     }

@@ -50,7 +50,8 @@ fn unknown_word(object: &PlannedObject) -> Option<String> {
     let known = ["keep", "delete"].contains(&word.trim().to_ascii_lowercase().as_str());
     (!known).then(|| {
         format!(
-            "{place}: {id}: {DELETION_ANNOTATION} is {word:?}, which counts as keep: write keep or delete"
+            "{place}: {id}: {DELETION_ANNOTATION} has the unknown value {word:?}, which is treated as \
+             keep: use keep or delete"
         )
     })
 }
@@ -68,8 +69,8 @@ fn readable_secret(object: &PlannedObject) -> Option<String> {
     };
     object.body(Term::NONE)["data"].as_object().filter(|data| !data.is_empty())?;
     Some(format!(
-        "{place}: whoever may read the {holder} can read {id}: put its manifest into a Secret, and name that in \
-         spec.payloadFrom with secretKeyRef"
+        "{place}: anyone who can read the {holder} can read {id}: store its manifest in a Secret, and \
+         reference that with secretKeyRef in spec.payloadFrom"
     ))
 }
 
@@ -81,8 +82,8 @@ fn volume_name(plan: &Plan, object: &PlannedObject) -> Option<String> {
     let is_volume = |other: &PlannedObject| other.id.kind == "PersistentVolume" && other.id.name == volume;
     (!plan.objects().iter().any(is_volume)).then(|| {
         format!(
-            "{place}: {id} binds only to the PersistentVolume {volume}: create that in every cluster, or remove \
-             spec.volumeName from the payloads of the other members"
+            "{place}: {id} binds only to the PersistentVolume {volume}: create that volume in every \
+             cluster, or remove spec.volumeName from the other members' payloads"
         )
     })
 }
@@ -90,14 +91,16 @@ fn volume_name(plan: &Plan, object: &PlannedObject) -> Option<String> {
 fn not_looked_at(payload: &Payload, part: &Part) -> Option<String> {
     let Part::Elsewhere(PayloadSource::Key { kind, key, path }) = part else { return None };
     let holder = holder_name(*kind, key, &payload.owner.namespace);
-    Some(format!("{path}: {holder} was not given, and its part of the payload not looked at: add it with -f"))
+    Some(format!(
+        "{path}: {holder} is not in the input, so its part of the payload was not checked: add it with -f"
+    ))
 }
 
 fn has_to_be_served(kind: &Kind) -> String {
     let (name, api_version) = (&kind.resource.kind, &kind.resource.api_version);
     format!(
-        "{name} in {api_version} is no kind of Kubernetes itself: every cluster of the fleet has to serve it. It is taken \
-         for one that lives in a namespace"
+        "{name} in {api_version} is not a built-in kind, so every cluster in the fleet needs its CRD. It \
+         is assumed to be namespaced"
     )
 }
 
@@ -108,11 +111,12 @@ fn data(object: &PlannedObject) -> Option<String> {
     let claims = match id.kind.as_str() {
         "PersistentVolumeClaim" => id.to_string(),
         "StatefulSet" if spec["volumeClaimTemplates"].as_array().is_some_and(|claims| !claims.is_empty()) => {
-            format!("what {id} claims")
+            format!("each PVC of {id}")
         }
         _ => return None,
     };
     Some(format!(
-        "{place}: {claims} stays in its cluster when the lead moves, with its data: the next leader has one of its own"
+        "{place}: {claims} stays in its cluster when the lead moves, and its data is not copied: the \
+         next leader uses a separate volume"
     ))
 }

@@ -14,9 +14,9 @@ pub(super) fn without_change(command: &RepositoryCommand) -> String {
     let why = match command {
         RepositoryCommand::AddCluster(_)
         | RepositoryCommand::AddEnvironment(_)
-        | RepositoryCommand::AddTenant(_) => format!("{name} exists"),
+        | RepositoryCommand::AddTenant(_) => format!("{name} already exists"),
         RepositoryCommand::AddApp(NewAppArgs { app: AppArgs { tenant, .. }, .. }) => {
-            format!("{name} exists, and keeps the image in apps/{tenant}/{name}/payload.yaml")
+            format!("{name} already exists; to change its image, edit apps/{tenant}/{name}/payload.yaml")
         }
         RepositoryCommand::RemoveCluster(_) => format!("there is no cluster {name}"),
         RepositoryCommand::RemoveEnvironment(_) => format!("there is no environment {name}"),
@@ -30,16 +30,14 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
     let mut lines = vec![String::new()];
     if tree.is_below_top() {
         lines.push(format!(
-            "Warning: {} is not the top of its git repository, where the paths in these files begin.",
+            "Warning: {} is not the root of its git repository, but the generated paths are relative to that root.",
             tree.word()
         ));
     }
     let lists = after.clusters.keys().map(|name| format!("clusters/{name}/kustomization.yaml"));
-    lines.extend(
-        lists
-            .filter(|list| tree.has(list))
-            .map(|list| format!("Warning: Flux applies only what {list} lists. Keep it up to date.")),
-    );
+    lines.extend(lists.filter(|list| tree.has(list)).map(|list| {
+        format!("Warning: Flux applies only the files listed in {list}. Keep that list up to date.")
+    }));
     if !tree.has(layout::DAEMON) {
         lines.push(format!(
             "To choose the daemon's image: flagship install --image IMAGE >{}/{}",
@@ -49,7 +47,7 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
     }
     for (name, cluster) in after.clusters.iter().filter(|(name, _)| !before.clusters.contains_key(*name)) {
         lines.push(match &cluster.via {
-            None => format!("Bootstrap Flux in {name} with --path clusters/{name}, unless that is done."),
+            None => format!("If you have not done so yet, bootstrap Flux in {name} with --path clusters/{name}."),
             Some(via) => format!(
                 "Give {via} the kubeconfig of {name}: kubectl --context {via} -n flux-system create secret generic {name}-kubeconfig --from-file value=FILE"
             ),
@@ -62,7 +60,8 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
         let (exists, certified) = (before.fleets().contains(&fleet), certified(tree, after, fleet)?);
         if !exists && !certified.is_empty() {
             lines.push(format!(
-                "Warning: {} was here before, and is founded anew. Push this only once its old members have gone, or the payload may run twice. Their certificates still serve.",
+                "Warning: fleet {} existed before and will be bootstrapped again. Push this only after \
+                 its old members are gone, or the payload may run twice. Their certificates can be reused.",
                 fleet.callsign()
             ));
         }
@@ -77,10 +76,14 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
     }
     lines.push("Commit and push.".into());
     if !old.is_subset(&new) {
-        lines.push("Flux then deletes the members. Namespaces, claims, certificates, the daemon and its rights stay.".into());
+        lines.push(
+            "Flux then deletes the MultiClusters. Namespaces, PVCs, certificates, the daemon and its \
+             RBAC permissions are kept."
+                .into(),
+        );
     }
     if !commands.is_empty() {
-        lines.push("Once Flux has installed the daemon, give the new members their certificates. Keep these out of git:".into());
+        lines.push("Once Flux has installed the daemon, issue and apply the new members' certificates. Do not commit them:".into());
     }
     Ok([lines, commands].concat().join("\n") + "\n")
 }
@@ -103,8 +106,12 @@ fn missing_values(tree: &Tree, new: &Member<'_>, old: &BTreeSet<Member<'_>>) -> 
         names.extend(variables(tree, other)?);
     }
     let missing = Vec::from_iter(&names - &variables(tree, new)?).join(", ");
-    Ok((!missing.is_empty())
-        .then(|| format!("Other members of this app set {missing}: do so in {}, too.", layout::member(new))))
+    Ok((!missing.is_empty()).then(|| {
+        format!(
+            "Other members of this app set the variables {missing}: set them in {} too.",
+            layout::member(new)
+        )
+    }))
 }
 
 fn variables(tree: &Tree, member: &Member<'_>) -> Result<BTreeSet<String>, Stop> {

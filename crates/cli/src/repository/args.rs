@@ -15,19 +15,19 @@ const PORT: u16 = 9990;
 pub enum RepositoryCommand {
     /// Add a cluster to a Flux repository: its daemon, and a member for each app of its environments
     AddCluster(ClusterArgs),
-    /// Remove a cluster's members from a Flux repository; its daemon and data stay
+    /// Remove a cluster's members from a Flux repository; its daemon and data are kept
     RemoveCluster(Entry),
-    /// Add an environment to a Flux repository: every app runs once more, in one of its clusters
+    /// Add an environment to a Flux repository: each app gets a new fleet across the environment's clusters
     AddEnvironment(EnvironmentArgs),
-    /// Remove an environment from a Flux repository; its namespaces and data stay
+    /// Remove an environment from a Flux repository; its namespaces and data are kept
     RemoveEnvironment(Entry),
-    /// Add a tenant to a Flux repository: a namespace in each environment, with the daemon's rights there
+    /// Add a tenant to a Flux repository: a namespace in each environment, with RBAC permissions for the daemon
     AddTenant(Entry),
-    /// Remove a tenant and its apps from a Flux repository; its namespaces and data stay
+    /// Remove a tenant and its apps from a Flux repository; its namespaces and data are kept
     RemoveTenant(Entry),
     /// Add an app to a Flux repository: one fleet in each environment
     AddApp(NewAppArgs),
-    /// Remove an app from a Flux repository; its data stays
+    /// Remove an app from a Flux repository; its data is kept
     RemoveApp(AppArgs),
 }
 
@@ -49,10 +49,10 @@ impl RepositoryCommand {
 /// A cluster, environment, tenant or app of a repository.
 #[derive(Debug, Args)]
 pub struct Entry {
-    /// The top directory of the repository
+    /// Root directory of the repository
     #[arg(value_name = "DIR")]
     pub dir: PathBuf,
-    /// Its name: lower-case letters, digits and dashes
+    /// Name, made of lower-case letters, digits and dashes
     #[arg(value_name = "NAME", value_parser = name)]
     pub name: String,
 }
@@ -63,16 +63,16 @@ pub struct ClusterArgs {
     /// Which cluster.
     #[command(flatten)]
     pub entry: Entry,
-    /// Where the other clusters reach its daemon
+    /// Address where other clusters reach this cluster's daemon
     #[arg(long, value_name = "HOST[:PORT]", value_parser = address)]
     pub address: PeerAddress,
-    /// Rank of its members; the highest leads [default: 0]
+    /// Rank of this cluster's members; the highest rank is preferred as leader [default: 0]
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     pub rank: Option<i64>,
-    /// Environments that it serves, separated by commas [default: the only one]
+    /// Comma-separated environments to run in this cluster [default: the only environment]
     #[arg(long = "environment", value_name = "NAMES", value_delimiter = ',', value_parser = name)]
     pub environments: Vec<String>,
-    /// For a cluster without Flux: the cluster whose Flux serves it, with the Secret NAME-kubeconfig
+    /// For a cluster without Flux: the cluster whose Flux manages it, using the Secret NAME-kubeconfig
     #[arg(long, value_name = "CLUSTER", value_parser = name)]
     pub via: Option<String>,
 }
@@ -83,7 +83,7 @@ pub struct EnvironmentArgs {
     /// Which environment.
     #[command(flatten)]
     pub entry: Entry,
-    /// Clusters that serve it, separated by commas [default: all]
+    /// Comma-separated clusters that run this environment [default: all]
     #[arg(long = "cluster", value_name = "NAMES", value_delimiter = ',', value_parser = name)]
     pub clusters: Vec<String>,
 }
@@ -94,7 +94,7 @@ pub struct AppArgs {
     /// Which app.
     #[command(flatten)]
     pub entry: Entry,
-    /// Whose app it is
+    /// Tenant that owns the app
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub tenant: String,
 }
@@ -105,7 +105,7 @@ pub struct NewAppArgs {
     /// Which app.
     #[command(flatten)]
     pub app: AppArgs,
-    /// Image of the Deployment that its payload begins with
+    /// Container image for the Deployment in the generated payload
     #[arg(long, value_name = "IMAGE", value_parser = image)]
     pub image: String,
 }
@@ -114,12 +114,12 @@ pub struct NewAppArgs {
 pub(super) fn name(text: &str) -> Result<String, &'static str> {
     match text {
         "y" | "n" | "yes" | "no" | "on" | "off" | "true" | "false" | "null" => {
-            Err("YAML does not read this word as text")
+            Err("YAML would read this name as a boolean or null")
         }
-        "kustomization" => Err("a file of this name would hide the others in its directory from Flux"),
-        "flux-system" => Err("Flux has this name"),
+        "kustomization" => Err("this name is reserved: Flux would ignore the other files beside a kustomization.yaml"),
+        "flux-system" => Err("this name is reserved by Flux"),
         _ => (namespace(text).ok()).filter(|name| name.starts_with(char::is_alphabetic)).ok_or(
-            "a name has 1 to 63 lower-case letters, digits and inner dashes, and begins with a letter",
+            "a name must be 1 to 63 lower-case letters, digits or dashes, start with a letter, and not end with a dash",
         ),
     }
 }
@@ -131,5 +131,5 @@ pub(super) fn address(text: &str) -> Result<PeerAddress, AddressError> {
 fn image(text: &str) -> Result<String, &'static str> {
     let is_image =
         !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c));
-    is_image.then(|| text.into()).ok_or("write an image as in registry.example.com/web:1.2")
+    is_image.then(|| text.into()).ok_or("expected an image reference such as registry.example.com/web:1.2")
 }

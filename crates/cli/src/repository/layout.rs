@@ -13,7 +13,8 @@ macro_rules! template {
 }
 
 pub(super) const DAEMON: &str = "base/daemon/install.yaml";
-pub(super) const PLACEHOLDER: &str = "Flux prunes nothing if its directory is missing. Delete this file once the cluster has no MultiCluster left.\n";
+pub(super) const PLACEHOLDER: &str = "This file keeps the directory in git, because Flux does not prune if its directory is missing. \
+     Delete it once the cluster has no MultiClusters left.\n";
 
 /// Texts by their paths.
 type Files = BTreeMap<String, String>;

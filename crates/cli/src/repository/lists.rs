@@ -21,7 +21,7 @@ pub(super) fn mount_certificates(tree: &mut Tree, before: &Contents, after: &Con
         let text = appended(&tree.text(&path)?.unwrap_or_default(), &item);
         if parse(&path, &text).ok() != Some(vec![wanted.into()]) {
             return Err(Stop::failure(format!(
-                "{path} cannot be added to: make it one list, whose dashes begin their lines"
+                "cannot append to {path}: format it as a single YAML list with unindented dashes"
             )));
         }
         tree.set(&path, text);
@@ -80,7 +80,8 @@ fn drop_address(tree: &mut Tree, path: &str, address: &PeerAddress) -> Result<()
         .collect();
     if parse(path, &text).ok() != Some(vec![wanted]) {
         return Err(Stop::failure(format!(
-            "{address} has no line of its own in {path}: take it out of spec.fleet there, and try again"
+            "cannot remove {address} from {path} because it is not on a line of its own: remove it from \
+             spec.fleet by hand, and retry"
         )));
     }
     tree.set(path, text);

@@ -83,7 +83,7 @@ impl Tree {
             Some(there) if there == text => {}
             Some(_) => {
                 return Err(Stop::failure(format!(
-                    "{path} exists, and would be overwritten: move it, or choose another name"
+                    "{path} already exists and would be overwritten: move it, or choose another name"
                 )));
             }
         }
@@ -123,7 +123,7 @@ impl Tree {
                 } else {
                     "Other files were changed: do not commit them"
                 };
-                return Err(Stop::failure(format!("{path} cannot be written: {error}. {state}")));
+                return Err(Stop::failure(format!("cannot write {path}: {error}. {state}")));
             }
         }
         let lines = steps.iter().map(|step| match step {
@@ -162,7 +162,7 @@ impl Tree {
             Ok(found) => Ok(Some(found)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => {
-                Err(Stop::failure(format!("{} cannot be read: {error}", self.root.join(path).display())))
+                Err(Stop::failure(format!("cannot read {}: {error}", self.root.join(path).display())))
             }
         }
     }

@@ -26,7 +26,7 @@ pub(super) fn carry_out(
         _ if !tree.has(layout::DAEMON) && contents == Contents::default() => {
             return Err(Stop::new(
                 Exit::NotFound,
-                format!("{} is no fleet repository: give its top directory", tree.word()),
+                format!("{} is not a fleet repository: pass the repository's root directory", tree.word()),
             ));
         }
         RepositoryCommand::RemoveCluster(_) => remove_cluster(&mut contents, name, tree)?,
@@ -53,13 +53,15 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
     if let Some(known) = contents.clusters.get_mut(name) {
         if known.address != *address || rank.is_some_and(|rank| rank != known.rank) {
             return Err(Stop::failure(format!(
-                "{name} has the address {} and rank {}: to change them, edit overlays/{name}/member.yaml",
+                "cluster {name} already exists with address {} and rank {}: to change them, edit \
+                 overlays/{name}/member.yaml",
                 known.address, known.rank
             )));
         }
         if via.is_some() && known.via != *via {
             return Err(Stop::failure(format!(
-                "another Flux serves {name}: remove the cluster, and add it again in a later commit"
+                "cluster {name} is already managed by a different Flux: remove the cluster, and add it \
+                 again in a later commit"
             )));
         }
         known.environments.extend(environments.iter().cloned());
@@ -67,7 +69,7 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
     }
     if let Some((other, _)) = contents.clusters.iter().find(|(_, other)| other.address == *address) {
         return Err(Stop::failure(format!(
-            "{address} is the address of {other}: each cluster needs its own"
+            "{address} is already the address of {other}: each cluster needs its own"
         )));
     }
     if let Some(via) = via {
@@ -79,7 +81,7 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
         }
         if tree.has(&format!("clusters/{name}/flux-system")) {
             return Err(Stop::failure(format!(
-                "clusters/{name}/flux-system would replace the Flux of {via}: leave --via out"
+                "clusters/{name}/flux-system exists and would overwrite the Flux installation of {via}: omit --via"
             )));
         }
     }
@@ -88,7 +90,10 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
             let all = Vec::from_iter(contents.environments.iter().cloned()).join(",");
             return Err(Stop::new(
                 Exit::Usage,
-                format!("there are several environments: name those of {name}, as in --environment {all}"),
+                format!(
+                    "the repository has several environments: select those of {name}, for example with \
+                     --environment {all}"
+                ),
             ));
         }
         [] => contents.environments.clone(),
@@ -120,7 +125,7 @@ fn remove_cluster(contents: &mut Contents, name: &str, tree: &Tree) -> Result<()
     if let Some((served, _)) = contents.clusters.iter().find(|(_, other)| other.via.as_deref() == Some(name))
     {
         return Err(Stop::failure(format!(
-            "the Flux of {name} serves {served}, which has to be removed first"
+            "Flux in {name} manages cluster {served}: remove that cluster first"
         )));
     }
     let (leaving, staying): (Vec<_>, Vec<_>) = (contents.members().into_iter())
@@ -130,12 +135,14 @@ fn remove_cluster(contents: &mut Contents, name: &str, tree: &Tree) -> Result<()
         let callsign = member.fleet.callsign();
         if !staying.iter().any(|other| other.fleet == member.fleet) {
             return Err(Stop::failure(format!(
-                "{name} has the last member of {callsign}, which would run nowhere: first add a cluster and wait until it has joined, or remove the app or the environment"
+                "{name} has the last member of {callsign}, so removing it would stop the app: first add \
+                 another cluster and wait until it has joined, or remove the app or the environment"
             )));
         }
         if let Some(path) = names_as_voter(tree, member)? {
             return Err(Stop::failure(format!(
-                "{} votes in {callsign}, which could lose its majority: first take it out of the voters in {path}, and push that",
+                "{} is a voter in {callsign}, so removing it could lose the quorum: first remove it from \
+                 the voters in {path}, and push that change",
                 member.name()
             )));
         }
@@ -170,7 +177,7 @@ fn check_namespaces(contents: &Contents) -> Result<(), Stop> {
                 owners.insert(namespace.clone(), tenant.as_str()).or(is_reserved.then_some("the cluster"))
             {
                 let message = format!(
-                    "{tenant} would share the namespace {namespace} with {owner}: choose another name"
+                    "tenant {tenant} would share the namespace {namespace} with {owner}: choose another name"
                 );
                 return Err(Stop::new(Exit::Usage, message));
             }
@@ -195,7 +202,8 @@ fn check_lengths(contents: &Contents) -> Result<(), Stop> {
         Err(Stop::new(
             Exit::Usage,
             format!(
-                "{name} is longer than the {MAX_LABEL} characters that Flux allows: choose a shorter name"
+                "the Kustomization name {name} is longer than the {MAX_LABEL} characters that Flux \
+                 allows: choose a shorter name"
             ),
         ))
     })

@@ -52,7 +52,7 @@ fn identity(object: MultiCluster) -> [Option<String>; 3] {
 
 /// The members of a cluster, and the cluster as it has to be asked for them: in all namespaces only if need be.
 async fn search(cluster: Cluster, args: &ClusterArgs) -> Result<(Cluster, Vec<MultiCluster>), ClusterError> {
-    let everywhere = Cluster { namespace: args.namespace.clone(), ..cluster.clone() };
+    let everywhere = Cluster { namespace: args.named_namespace().map(Into::into), ..cluster.clone() };
     // Whoever may not look into all namespaces may still look into their own.
     let (all, own) = tokio::join!(everywhere.objects_if_installed(), cluster.objects_if_installed());
     match all {
@@ -69,18 +69,18 @@ impl Discovery {
     /// How to do without the search next time.
     pub(super) fn advice(&self) -> String {
         let namespaces = match (&self.args.namespace, self.args.all_namespaces) {
-            (Some(namespace), _) => format!(" (and give commands -n {namespace})"),
-            (None, true) => " (and give commands -A)".into(),
+            (Some(namespace), _) => format!(" (also pass -n {namespace} to each command)"),
+            (None, true) => " (also pass -A to each command)".into(),
             (None, false) => String::new(),
         };
         match self.args.contexts.as_slice() {
-            [] => "No context that answered has a MultiCluster.\n".into(),
+            [] => "No MultiClusters found in any reachable context.\n".into(),
             [list] => format!(
-                "To ask the clusters that showed members from now on{namespaces}:\nexport FLAGSHIP_CONTEXTS={}\n",
+                "To use these clusters by default{namespaces}:\nexport FLAGSHIP_CONTEXTS={}\n",
                 quoted(list)
             ),
             _ => format!(
-                "A context has a comma in its name: name each with a --context of its own{namespaces}.\n"
+                "A context name contains a comma, so pass each context with its own --context{namespaces}.\n"
             ),
         }
     }

@@ -24,10 +24,11 @@ use crate::workloads;
 use view::{Answer, FleetView, StatusView};
 
 pub(crate) async fn run(args: &StatusArgs) -> Result<Exit, Stop> {
+    let clusters = args.selected();
     if !args.discover {
-        return show(args, &connect(&args.clusters).await, &Hints::new(&args.clusters)).await;
+        return show(args, &connect(&clusters).await, &Hints::new(&clusters)).await;
     }
-    let found = discover::discover(&args.clusters).await;
+    let found = discover::discover(&clusters).await;
     let exit = show(args, &found.connections, &Hints::new(&found.args)).await?;
     match args.output {
         Output::Table | Output::Wide => print(&format!("\n{}", found.advice()))?,
@@ -85,11 +86,12 @@ fn is_summarized(view: &StatusView, args: &StatusArgs) -> bool {
 
 fn text(view: &StatusView, args: &StatusArgs, style: Style) -> Result<String, Stop> {
     let broken =
-        |error: &dyn std::fmt::Display| Stop::failure(format!("the status cannot be written: {error}"));
+        |error: &dyn std::fmt::Display| Stop::failure(format!("cannot serialize the status: {error}"));
+    let empty = table::empty(view, &args.selected());
     match args.output {
-        Output::Table if is_summarized(view, args) => Ok(summary::render(view, style)),
-        Output::Table => Ok(table::render(view, Timestamp::now(), false, style)),
-        Output::Wide => Ok(table::render(view, Timestamp::now(), true, style)),
+        Output::Table if is_summarized(view, args) => Ok(summary::render(view, style) + &empty),
+        Output::Table => Ok(table::render(view, Timestamp::now(), false, style) + &empty),
+        Output::Wide => Ok(table::render(view, Timestamp::now(), true, style) + &empty),
         Output::Json => {
             serde_json::to_string_pretty(view).map(|text| text + "\n").map_err(|error| broken(&error))
         }

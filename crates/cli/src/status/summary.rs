@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::table::{empty, is_alive, unreachable};
+use super::table::{is_alive, unreachable};
 use super::view::{FleetView, MemberView, StatusView};
 use crate::style::{Cell, Style, Tone, counted, printable, table};
 
@@ -24,10 +24,10 @@ pub(super) fn render(view: &StatusView, style: Style) -> String {
     }
     let troubled = fleets.iter().filter(|(_, problem)| problem.is_some()).count();
     let total = format!(
-        "{}, {troubled} with problems. For details, use -n NAMESPACE or -o wide\n",
+        "{}, {troubled} with problems. For details, use --fleet FLEET or -o wide\n",
         counted(fleets.len(), "fleet")
     );
-    [unreachable(view, style), table(style, &HEAD, &rows, &[]), empty(view), total].concat()
+    [unreachable(view, style), table(style, &HEAD, &rows, &[]), total].concat()
 }
 
 /// All columns but the problem.

@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 
 use super::view::{ConditionView, FleetView, HistoryView, LedLastView, MemberView, StatusView};
+use crate::args::ClusterArgs;
 use crate::liveness::age;
 use crate::style::{Cell, INDENT, Style, Tone, beside, counted, printable, table, wrap};
 
@@ -19,7 +20,7 @@ pub(crate) fn render(view: &StatusView, now: Timestamp, wide: bool, style: Style
     let payloads = view.fleets.iter().filter_map(|fleet| {
         Some(alarm(&format!("{}: {}", fleet.callsign, fleet.payload_alarm.as_ref()?), style))
     });
-    [payloads.collect(), unreachable(view, style), blocks.join("\n"), empty(view)].concat()
+    [payloads.collect(), unreachable(view, style), blocks.join("\n")].concat()
 }
 
 pub(super) fn unreachable(view: &StatusView, style: Style) -> String {
@@ -33,13 +34,14 @@ pub(super) fn unreachable(view: &StatusView, style: Style) -> String {
     out
 }
 
-pub(super) fn empty(view: &StatusView) -> String {
-    let mut out = String::new();
-    for context in &view.empty {
-        let _ =
-            writeln!(out, "{}: no MultiClusters here (look in all namespaces with -A)", printable(context));
-    }
-    out
+/// A line for each cluster in which nothing was found.
+pub(super) fn empty(view: &StatusView, searched: &ClusterArgs) -> String {
+    let fleet = searched.fleet.as_ref().map(|fleet| format!(" of fleet {fleet}")).unwrap_or_default();
+    let wider =
+        if searched.may_miss_namespaces() { " in this namespace (-A searches all namespaces)" } else { "" };
+    let line =
+        |context: &String| printable(&format!("{context}: no MultiClusters{fleet} found{wider}")) + "\n";
+    view.empty.iter().map(line).collect()
 }
 
 fn alarm(text: &str, style: Style) -> String {
@@ -57,7 +59,7 @@ fn block(fleet: &FleetView, now: Timestamp, wide: bool, style: Style) -> String 
     let rows: Vec<Vec<Cell>> = fleet.members.iter().map(|member| row(fleet, member, now, wide)).collect();
     out.push_str(&table(style, &head, &rows, if wide { &[] } else { &SPARE }));
     for member in fleet.members.iter().filter(|member| member.payload_differs == Some(true)) {
-        let note = format!("{} has a payload that differs from the leader's", printable(&member.member));
+        let note = format!("{}'s payload differs from the leader's", printable(&member.member));
         out.push_str(&(style.paint(Tone::Warning, &note) + "\n"));
     }
     for (member, drain) in fleet.members.iter().filter_map(|one| Some((&one.member, one.drained.as_ref()?))) {
@@ -111,7 +113,7 @@ fn lately<'a>(
         return;
     }
     // Writing to a String does not fail.
-    let _ = writeln!(out, "  {}", style.paint(Tone::Faint, "lately:"));
+    let _ = writeln!(out, "  {}", style.paint(Tone::Faint, "recent events:"));
     let widest = |text: fn(&HistoryView) -> &str| {
         fleet.history.iter().map(|entry| printable(text(entry)).chars().count()).max().unwrap_or_default()
     };
@@ -159,12 +161,12 @@ fn who_leads(fleet: &FleetView, now: Timestamp) -> Vec<Cell> {
     let may_lead = |name: &str| fleet.members.iter().any(|member| member.may_lead && member.member == name);
     match (fleet.leaders.as_slice(), &fleet.followed, &fleet.led_last) {
         ([], Some(followed), _) => {
-            vec![Cell::new(Tone::Warning, format!("leader {followed} (say the others)"))]
+            vec![Cell::new(Tone::Warning, format!("leader {followed} (reported by other members)"))]
         }
         ([], None, None) => vec![Cell::new(Tone::Bad, "NO LEADER")],
         ([], None, Some(last)) if may_lead(&last.member) => vec![
             Cell::new(Tone::Bad, "NO LEADER KNOWN"),
-            Cell::new(Tone::Bad, format!("{} led last and may still lead", last.member)),
+            Cell::new(Tone::Bad, format!("{} was the last leader and may still lead", last.member)),
         ],
         ([], None, Some(last)) => vec![Cell::new(Tone::Bad, "NO LEADER"), led_last(last).into()],
         ([leader], ..) => {
@@ -179,9 +181,12 @@ fn who_leads(fleet: &FleetView, now: Timestamp) -> Vec<Cell> {
 fn led_last(last: &LedLastView) -> String {
     let member = printable(&last.member);
     match last.payload_objects {
-        0 => format!("{member} led last"),
+        0 => format!("last leader was {member}"),
         objects => {
-            format!("{member} led last, its payload still runs there ({})", counted(objects, "object"))
+            format!(
+                "last leader was {member}, whose payload is still running ({})",
+                counted(objects, "object")
+            )
         }
     }
 }

@@ -192,7 +192,7 @@ fn night() -> StatusView {
                 context: "paris".into(),
                 kubectl: kubectl("paris"),
                 workloads: [].into(),
-                objects: Err("no answer within 5s from https://172.18.100.3:6443".into()),
+                objects: Err("API server https://172.18.100.3:6443 timed out after 5s".into()),
             },
             answer("spare", Vec::new()),
         ],
@@ -242,8 +242,8 @@ fn two_leaders_are_shouted() {
     );
     let text = render(&view, now(), false, Style::PLAIN);
     check_golden("status-split.txt", &text);
-    assert!(text.starts_with("!! federation: THE PAYLOAD RUNS TWICE: in newyork and sheffield\n"));
-    assert!(text.contains("2 LEADERS") && text.contains("!! TWO LEADERS AT ONCE"));
+    assert!(text.starts_with("!! federation: THE PAYLOAD IS RUNNING TWICE: in newyork and sheffield\n"));
+    assert!(text.contains("2 LEADERS") && text.contains("!! TWO LEADERS (split brain)"));
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn disagreement_and_doubles_are_named() {
     );
     let alarms = view.fleets[0].alarms.join("\n");
     assert!(alarms.contains("newyork follows paris, not sheffield"), "{alarms}");
-    assert!(alarms.contains("ONE NAME TWICE: sheffield in sheffield and in copy"), "{alarms}");
+    assert!(alarms.contains("DUPLICATE MEMBER NAME: sheffield exists in sheffield and in copy"), "{alarms}");
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn a_leader_whose_cluster_was_not_asked_is_named_all_the_same() {
     let text = render(&view, now(), false, Style::PLAIN);
     assert!(
         text.starts_with(
-            "Fleet federation   leader sheffield (say the others)   term 7   2/2 members alive\n"
+            "Fleet federation   leader sheffield (reported by other members)   term 7   2/2 members alive\n"
         ),
         "{text}"
     );
@@ -285,7 +285,9 @@ fn an_object_that_no_daemon_serves_says_so() {
     lonely.spec.callsign = None;
     let text = render(&StatusView::new(&[answer("here", vec![lonely])], now()), now(), false, Style::PLAIN);
     assert!(
-        text.contains("NO LEADER") && text.contains("no callsign") && text.contains("is flagship running"),
+        text.contains("NO LEADER")
+            && text.contains("no callsign")
+            && text.contains("Flagship may not be running"),
         "{text}"
     );
 }
@@ -306,7 +308,7 @@ fn taken_over(renewal: Renewal) -> String {
 #[test]
 fn a_leader_that_was_lost_with_its_cluster_is_not_taken_for_stopped() {
     for (role, first) in
-        [("Leader", "MAY RUN TWICE: in newyork and sheffield"), ("Standby", "MAY RUN NOWHERE")]
+        [("Leader", "MAY BE RUNNING TWICE: in newyork and sheffield"), ("Standby", "MAY NOT BE RUNNING")]
     {
         let mut newyork = member("newyork", 5, role, 8);
         let lost = MemberStatus { role: Some("Leader".into()), ..sees("sheffield", "Down", "02:59:20") };
@@ -324,15 +326,18 @@ fn a_dead_daemon_is_told_from_a_second_leader() {
     assert!(!killed.contains("LEADERS") && killed.contains("MAY STILL LEAD"), "{killed}");
     // Without rights to read the Lease, what the members say of each other tells the same.
     let unknown = taken_over(Renewal::Unknown);
-    assert!(unknown.contains("the daemon of sheffield is down, or cut off"), "{unknown}");
-    assert!(unknown.contains("(last sign of life 40s") && !unknown.contains("LEADERS"), "{unknown}");
+    assert!(unknown.contains("the daemon of sheffield is down, or can reach neither"), "{unknown}");
+    assert!(unknown.contains("(last seen 40s") && !unknown.contains("LEADERS"), "{unknown}");
     let both = taken_over(Renewal::Recent);
-    assert!(both.contains("!! TWO LEADERS AT ONCE: newyork (term 8) and sheffield (term 7)"), "{both}");
+    assert!(both.contains("!! TWO LEADERS (split brain): newyork (term 8) and sheffield (term 7)"), "{both}");
     assert!(!both.contains("is down"), "{both}");
     let stopped = taken_over(Renewal::Stopped(Some(at("02:59:18"))));
     assert!(stopped.contains("sheffield was stopped") && stopped.contains("was Leader"), "{stopped}");
     let replaced = taken_over(Renewal::TakenOver);
-    assert!(replaced.contains("another process takes over") && !replaced.contains("LEADERS"), "{replaced}");
+    assert!(
+        replaced.contains("another daemon replica is taking over") && !replaced.contains("LEADERS"),
+        "{replaced}"
+    );
 }
 
 #[test]
@@ -343,7 +348,7 @@ fn a_leader_that_cannot_write_is_not_called_gone() {
     let text = render(&view, now(), false, Style::PLAIN);
     assert!(
         text.starts_with(
-            "Fleet federation   NO LEADER KNOWN   sheffield led last and may still lead   term 7"
+            "Fleet federation   NO LEADER KNOWN   sheffield was the last leader and may still lead   term 7"
         ),
         "{text}"
     );
@@ -383,7 +388,8 @@ fn without_a_leader_the_last_one_is_named_with_its_payload() {
     check_golden("status-no-leader.txt", &text);
     assert!(
         text.starts_with(
-            "Fleet federation   NO LEADER   sheffield led last, its payload still runs there (1 object)   term 7"
+            "Fleet federation   NO LEADER   last leader was sheffield, whose payload is still running (1 \
+             object)   term 7"
         ),
         "{text}"
     );
@@ -438,8 +444,11 @@ fn what_a_forgotten_member_may_still_run_is_not_forgotten() {
         StatusView::new(&answers, now()).fleets[0].alarms.join("\n")
     };
     for alarm in [shown("Leader", GONE, true), shown("Leader", Renewal::Unknown, true)] {
-        assert!(alarm.contains("MAY STILL LEAD: its payload (1 object) may run in both clusters"), "{alarm}");
-        assert!(!alarm.contains("TWO LEADERS") && !alarm.contains("tart it"), "{alarm}");
+        assert!(
+            alarm.contains("MAY STILL LEAD, so the payload (1 object) may be running in both clusters"),
+            "{alarm}"
+        );
+        assert!(!alarm.contains("TWO LEADERS") && !alarm.contains("Start the daemon"), "{alarm}");
         assert!(
             alarm.contains(
                 "kubectl --context sheffield get all -A -l kube-vip.io/multicluster=default.sheffield"
@@ -449,7 +458,7 @@ fn what_a_forgotten_member_may_still_run_is_not_forgotten() {
     }
     assert!(shown("Leader", GONE, false).contains("MAY STILL LEAD"));
     let left = shown("Standby", GONE, true);
-    assert!(left.contains("1 object of the payload may run there"), "{left}");
+    assert!(left.contains("1 object of the payload may keep running there"), "{left}");
     assert_eq!(shown("Standby", GONE, false), "");
 }
 
@@ -463,10 +472,11 @@ fn a_forgotten_member_that_runs_is_told() {
         let answers = [one("newyork", forgetful(), Renewal::Recent), one("sheffield", sheffield, renewal)];
         StatusView::new(&answers, now()).fleets[0].alarms.join("\n")
     };
-    let told = "was forgotten by sheffield, and its daemon runs: it is a member again as soon as one of them reaches the other";
+    let told =
+        "was forgotten by sheffield, but its daemon is still running. It rejoins as soon as they can connect";
     let both = alarms(Renewal::Recent);
     assert!(both.contains(&format!("newyork {told}")), "{both}");
-    assert!(both.contains("sheffield was forgotten by newyork, and its daemon runs"), "{both}");
+    assert!(both.contains("sheffield was forgotten by newyork, but its daemon is still running"), "{both}");
     // The dead forget nobody, and are gone.
     let one = alarms(GONE);
     assert!(!one.contains("forgotten by"), "{one}");
@@ -506,8 +516,8 @@ fn a_paused_fleet_is_said_first_and_once() {
     let fleet = &view.fleets[0];
     assert_eq!(
         fleet.alarms[0],
-        "PAUSED by an operator since 2026-03-01 02:55:00Z (5m ago): network work. No failure, rank or health moves the lead \
-         until: flagship resume"
+        "PAUSED by an administrator since 2026-03-01 02:55:00Z (5m ago): network work. Automatic \
+         failover and failback are off until you run: flagship resume"
     );
     assert_eq!(fleet.alarms.iter().filter(|alarm| alarm.contains("PAUSED")).count(), 1);
     assert_eq!(fleet.pause.as_ref().unwrap().reason, "network work");

@@ -120,15 +120,24 @@ impl FleetView {
         };
         // Without the leader's status nobody has seen the payload serve.
         let leaderless = || match &self.followed {
-            Some(leader) => format!("the cluster of the leader, {leader}, was not asked or did not answer"),
-            None => members()
-                .find_map(failing)
-                .map_or("nobody leads".into(), |why| format!("nobody leads: {why}")),
+            Some(leader) => {
+                format!("the cluster of the leader, {leader}, is unreachable or not in --context")
+            }
+            None => members().find_map(failing).map_or("no leader".into(), |why| format!("no leader: {why}")),
         };
-        (self.payload_alarm.as_ref().or(self.alarms.first()).cloned())
+        let worst = (self.payload_alarm.as_ref().or(self.alarms.first()).cloned())
             .or_else(|| self.leaders.is_empty().then(leaderless))
             .or_else(|| members().find_map(absent))
-            .or_else(|| members().find_map(failing))
+            .or_else(|| members().find_map(failing))?;
+        // An alarm names only the symptom. The cause goes first, because the summary cuts the line short.
+        let stalled = members().filter(|member| !member.daemon_down).find_map(|member| {
+            let stalled = member.conditions.iter().find(|one| one.kind == "Stalled")?;
+            Some(format!("{} {}", member.member, stalled.reason))
+        });
+        Some(match stalled {
+            Some(cause) if !worst.contains(&cause) => format!("{cause}; {worst}"),
+            _ => worst,
+        })
     }
 }
 

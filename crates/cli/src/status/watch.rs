@@ -83,9 +83,12 @@ impl Screen {
         // What matters most stands first, and must not scroll away.
         let lines: String =
             text.lines().take(self.height()).flat_map(|line| [CLEAR_LINE, line, "\n"]).collect();
-        let more =
-            if text.lines().count() > self.height() { "; there is more than fits: leave out -w" } else { "" };
-        print(&format!("{HOME}{lines}{PLAIN}{CLEAR_LINE}\nq quits{more}{CLEAR_LINE}{CLEAR_BELOW}"))
+        let more = if text.lines().count() > self.height() {
+            "; output truncated, run without -w to see all of it"
+        } else {
+            ""
+        };
+        print(&format!("{HOME}{lines}{PLAIN}{CLEAR_LINE}\npress q to quit{more}{CLEAR_LINE}{CLEAR_BELOW}"))
     }
 }
 
@@ -134,7 +137,8 @@ async fn follow(connection: &Connection, at: usize, answers: &watch::Sender<Vec<
             Ok(answer) => answer,
             Err(_) => {
                 if answers.borrow()[at].objects.is_ok() {
-                    answers.send_modify(|all| all[at].objects = Err("its answer is overdue".into()));
+                    answers
+                        .send_modify(|all| all[at].objects = Err("the API server is not responding".into()));
                 }
                 asking.await
             }

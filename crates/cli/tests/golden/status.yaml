@@ -101,6 +101,6 @@ fleets:
     message: 2 objects applied
 unreachable:
 - context: paris
-  reason: no answer within 5s from https://172.18.100.3:6443
+  reason: API server https://172.18.100.3:6443 timed out after 5s
 empty:
 - spare

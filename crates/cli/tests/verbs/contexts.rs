@@ -21,12 +21,12 @@ async fn discovery_finds_each_cluster_with_members_once() {
 
     let (exit, text) = said(&discover).await;
     assert_eq!(exit, Exit::Success, "{text}");
-    assert!(text.ends_with("from now on:\nexport FLAGSHIP_CONTEXTS=east,west\n"), "{text}");
+    assert!(text.ends_with("by default:\nexport FLAGSHIP_CONTEXTS=east,west\n"), "{text}");
     assert!(["spare", "alias", "bare"].iter().all(|other| !text.contains(other)), "{text}");
 
     sheffield.lock().unwrap().objects[0]["metadata"]["namespace"] = json!("shop");
     let (_, text) = said(&discover).await;
-    assert!(text.ends_with("-A):\nexport FLAGSHIP_CONTEXTS=east,west\n"), "{text}");
+    assert!(text.ends_with("-A to each command):\nexport FLAGSHIP_CONTEXTS=east,west\n"), "{text}");
 }
 
 #[tokio::test]

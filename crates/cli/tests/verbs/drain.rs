@@ -15,7 +15,7 @@ async fn every_lead_moves_and_at_most_so_many_at_a_time() {
     let text = estate.expect(Exit::Success, "drain newyork --parallel 3 --reason racks").await;
     assert_says(
         &text,
-        &["10 members and 9 leads", "app-000: preflight passed", "[9/9]", "newyork is drained"],
+        &["10 members and leads 9 fleets", "app-000: preflight passed", "[9/9]", "newyork is drained"],
     );
     assert_says(&text, &["app-008: Warning: in sheffield, a node is cordoned"]);
     {
@@ -118,14 +118,26 @@ async fn undrain_removes_only_the_pins_of_the_drain() {
     let has = |field: &'static str| move |member: &Value| member["status"][field] == true;
     assert_eq!(estate.world().having(SHEFFIELD, has("chosen")), [1, 2]);
     assert_eq!(estate.world().having(NEWYORK, has("askedByRank")), [0, 2]);
-    assert_says(&estate.expect(Exit::Success, "undrain newyork").await, &["no member in newyork is drained"]);
+    assert_says(&estate.expect(Exit::Success, "undrain newyork").await, &["newyork is not drained"]);
 }
 
 #[tokio::test]
 async fn the_cluster_and_the_namespace_select_what_is_drained() {
     let estate = Estate::of(2).await;
-    assert_says(&estate.expect(Exit::Unreachable, "drain paris").await, &["no context paris"]);
+    assert_says(&estate.expect(Exit::Unreachable, "drain paris").await, &["context paris not found"]);
     estate.expect(Exit::NotFound, "drain newyork -n other").await;
     estate.expect(Exit::Success, "drain newyork -n app-001 --context sheffield").await;
     assert_eq!(estate.world().drained(NEWYORK), [1]);
+}
+
+#[tokio::test]
+async fn a_refused_switchover_names_the_drain_and_its_cause_once() {
+    const REFUSAL: &str = "sheffield is not a candidate";
+    let estate = Estate::of(1).await;
+    estate.expect(Exit::Success, "drain sheffield --reason racks").await;
+    estate.world().refusals.insert(0, REFUSAL);
+    estate.world().fleets[0][NEWYORK]["status"]["members"][0]["unfit"] = json!(REFUSAL);
+    let text = estate.expect(Exit::Failure, "switchover -A --to sheffield").await;
+    assert_eq!(text.matches(REFUSAL).count(), 1, "{text}");
+    assert_says(&text, &["sheffield is drained (racks)", "flagship undrain sheffield"]);
 }

@@ -115,7 +115,7 @@ async fn a_payload_that_fails_while_it_is_held_is_moved_back_at_once() {
     };
     let both = async { tokio::join!(drill(&fleet, &["--hold", "1h"]), fails) };
     let ((exit, text), ()) = tokio::time::timeout(Duration::from_secs(60), Box::pin(both)).await.unwrap();
-    assert!(exit == Exit::Failure && text.contains("did not stay ready"), "{text}");
+    assert!(exit == Exit::Failure && text.contains("stopped being ready"), "{text}");
     assert_eq!(status(&fleet.newyork)["heldTerm"], 5);
 }
 
@@ -132,8 +132,8 @@ async fn it_does_not_begin_without_a_way_there_and_back() {
     type Spoil = fn(&mut Value);
     let cases: [(Spoil, &[&str], &str); 6] = [
         (|leader| leader["status"]["ready"] = json!(false), &[], "it is not ready"),
-        (|leader| leader["spec"]["candidate"] = json!(false), &[], "a candidate"),
-        (|leader| leader["status"]["members"][0]["state"] = json!("Down"), &[], "nobody would take over"),
+        (|leader| leader["spec"]["candidate"] = json!(false), &[], "candidate: false"),
+        (|leader| leader["status"]["members"][0]["state"] = json!("Down"), &[], "no member would take over"),
         (
             |leader| {
                 leader["spec"]["health"] =
@@ -142,14 +142,14 @@ async fn it_does_not_begin_without_a_way_there_and_back() {
             &[],
             "gates",
         ),
-        (|_| {}, &["--to", "paris"], "add its cluster"),
-        (|_| {}, &["--context", "dead"], "dead cannot be asked"),
+        (|_| {}, &["--to", "paris"], "add it to --context"),
+        (|_| {}, &["--context", "dead"], "dead is unreachable"),
     ];
     for (spoil, flags, why) in cases {
         let fleet = sound_fleet().await;
         edit(&fleet.newyork, spoil);
         let (exit, text) = drill(&fleet, flags).await;
-        assert!(exit != Exit::Success && text.contains("no drill was begun") && text.contains(why), "{text}");
+        assert!(exit != Exit::Success && text.contains("drill not started") && text.contains(why), "{text}");
         assert_eq!(status(&fleet.newyork)["heldTerm"], 3);
     }
 }
@@ -182,7 +182,7 @@ async fn without_a_way_back_it_says_where_things_stand() {
 async fn a_switchover_never_says_that_a_released_lead_was_kept() {
     for (held_term, expected) in [
         (json!(3), "keeps term 3"),
-        (json!(null), "the move goes on"),
+        (json!(null), "the switchover continues"),
         (json!(4), "released the lead, but sheffield did not take or keep it. newyork leads now"),
     ] {
         let fleet = sound_fleet().await;

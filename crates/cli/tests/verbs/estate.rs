@@ -35,6 +35,8 @@ pub struct World {
     pub stuck: bool,
     /// Resources that the daemon may use only in namespaces, and not in that of fleet 0.
     pub restricted: Vec<&'static str>,
+    /// The arguments in the daemon's Deployment; empty: there is none.
+    pub daemon_args: Vec<&'static str>,
     /// Cluster, method and path.
     pub requests: Vec<(usize, Method, String)>,
     pub moves: usize,
@@ -127,8 +129,10 @@ impl World {
             member["status"]["askedByRank"] = json!(true);
             return false;
         }
+        // `admit` and `forget` get no answer.
+        let Some(kind) = OrderKind::of(key) else { return false };
         let order: Value = serde_json::from_str(value.as_str().unwrap()).unwrap();
-        let (kind, refusal) = (OrderKind::of(key).unwrap(), self.refusals.get(&fleet).copied());
+        let refusal = self.refusals.get(&fleet).copied();
         let message = refusal.unwrap_or("done. Warning: in sheffield, a node is cordoned");
         answer(member, &order, refusal.is_none(), message, Some(CLUSTERS[1 - cluster]));
         match kind {
@@ -196,6 +200,11 @@ fn respond(
                 }
             }
             world.fleets[fleet][cluster].clone()
+        }
+        [.., "kube-vip-multi-cluster-system", "deployments"] if !world.daemon_args.is_empty() => {
+            let pod = json!({"serviceAccountName": "kube-vip-multi-cluster-controller-manager",
+                "containers": [{"name": "manager", "args": world.daemon_args}]});
+            json!({"metadata": {}, "items": [{"metadata": {}, "spec": {"selector": {}, "template": {"spec": pod}}}]})
         }
         [.., "subjectaccessreviews"] => {
             let asked = &body["spec"]["resourceAttributes"];

@@ -11,6 +11,7 @@ mod operator;
 mod payload;
 mod reference;
 mod repository;
+mod selection;
 mod support;
 mod verdicts;
 mod witness;

@@ -26,7 +26,10 @@ async fn all_fleets_are_paused_and_resumed_although_one_refuses() {
     assert_eq!((paused_for("work"), paused_for("an earlier reason")), (38, 1));
     assert_says(&estate.expect(Exit::Success, "resume --all -n app-001").await, &["1 fleet resumed"]);
     assert_eq!((paused_for("work"), paused_for("an earlier reason")), (38, 0));
-    assert_says(&estate.expect(Exit::Success, "resume --all").await, &["app-002: not paused"]);
+    assert_says(
+        &estate.expect(Exit::Success, "resume --all").await,
+        &["app-002: not paused", "38 fleets resumed, 2 not paused"],
+    );
     assert_eq!(paused_for("work"), 0);
     estate.expect(Exit::NotFound, "resume --all -n other").await;
 }
@@ -43,7 +46,7 @@ async fn the_summary_has_a_line_for_each_of_a_thousand_fleets_and_problems_first
     assert_eq!(lines.len(), 1005);
     let beginnings = [
         "FLEET NAMESPACE LEADER ALIVE PAYLOAD DRAINED PROBLEM",
-        "app-1002 app-1002 - 2/2 - - THE PAYLOAD RUNS NOWHERE",
+        "app-1002 app-1002 - 2/2 - - THE PAYLOAD IS NOT RUNNING",
         "app-007 app-007 newyork 1/2 - - ",
         "app-500 app-500 newyork 2/2 - - PAUSED",
         "app-000 app-000 newyork 2/2 - - -",
@@ -67,7 +70,7 @@ async fn a_refused_copy_in_another_namespace_is_not_taken_for_a_member() {
         }
         let (_, said) = estate.run("check -A").await;
         assert_says(&said, &["newyork: CallsignTaken"]);
-        assert!(!said.contains("two members are called") && !said.contains("delete mc"), "{said}");
+        assert!(!said.contains("two members are named") && !said.contains("delete mc"), "{said}");
         let said = estate.expect(Exit::Success, "status -A").await;
         let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
         let healthy = format!("{0} {0} newyork 2/2 - - -", callsign(original));
@@ -93,8 +96,11 @@ async fn requests<const N: usize>(fleets: usize, paths: [&str; N]) -> [usize; N]
     let estate = Estate::of(fleets).await;
     estate.world().restricted = vec!["deployments"];
     let (_, said) = estate.run("check -A").await;
-    assert_says(&said, &["patch, delete deployments.apps in app-000"]);
-    assert!(!said.contains("deployments.apps in app-001") && !said.contains("did not finish"), "{said}");
+    assert_says(&said, &["patch, delete deployments.apps in namespace app-000"]);
+    assert!(
+        !said.contains("deployments.apps in namespace app-001") && !said.contains("did not finish"),
+        "{said}"
+    );
     let world = estate.world();
     assert!(world.most_in_flight <= 96, "{} requests in flight", world.most_in_flight);
     paths.map(|part| world.requests.iter().filter(|one| one.0 == SHEFFIELD && one.2.contains(part)).count())
@@ -136,8 +142,44 @@ async fn check_reads_every_certificate_and_dials_each_silent_address_once() {
         }
     }
     let said = estate.expect(Exit::Failure, &format!("check -A --tls-dir {}", text(&pki))).await;
-    assert_eq!(said.matches("no handshake in time").count(), 2 * FLEETS, "{said}");
+    assert_eq!(said.matches("handshake timed out").count(), 2 * FLEETS, "{said}");
     assert!(!said.contains("no certificate found"), "{said}");
     listeners[FLEETS].set_nonblocking(true).unwrap();
     assert_eq!(listeners[FLEETS].incoming().map_while(Result::ok).count(), 1);
+}
+
+#[tokio::test]
+async fn the_summary_names_a_refused_payload_before_the_alarm_that_it_causes() {
+    let estate = Estate::of(2).await;
+    estate.world().fleets[1][NEWYORK]["status"] = json!({"role": "Standby", "conditions": [{
+        "type": "Stalled", "status": "True", "reason": "PayloadRefused", "message": "no",
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    }]});
+    let said = estate.expect(Exit::Success, "status -A").await;
+    assert_says(&said, &["newyork PayloadRefused; THE PAYLOAD IS NOT RUNNING"]);
+}
+
+#[tokio::test]
+async fn check_begins_with_its_verdict_and_prints_a_shared_remedy_once() {
+    let estate = Estate::of(5).await;
+    (0..5).for_each(|fleet| estate.world().pause(fleet, Some("work")));
+    let said = estate.expect(Exit::Failure, "check -A").await;
+    assert!(said.starts_with("a failover may fail ("), "{said}");
+    let counts =
+        ["the fleet is paused", "resume it:", "flagship resume "].map(|part| said.matches(part).count());
+    assert_eq!(counts, [5, 1, 5], "{said}");
+}
+
+#[tokio::test]
+async fn check_asks_about_the_daemons_default_service_account() {
+    let estate = Estate::of(1).await;
+    estate.world().restricted = vec!["deployments", "serviceaccounts"];
+    let denied = |name: &str| format!("ServiceAccount app-000:{name} lacks RBAC permission to get");
+    let (_, said) = estate.run("check -A").await;
+    assert!(!said.contains("app-000:deployer") && !said.contains("impersonate"), "{said}");
+    estate.world().daemon_args = vec!["run", "--default-service-account=deployer"];
+    assert_says(&estate.run("check -A").await.1, &[&denied("deployer"), "to impersonate serviceaccounts"]);
+    assert_says(&estate.run("check -A --default-service-account other").await.1, &[&denied("other")]);
+    estate.world().fleets[0][NEWYORK]["spec"]["apply"] = json!({"serviceAccountName": "own"});
+    assert_says(&estate.run("check -A").await.1, &[&format!("newyork: {}", denied("own"))]);
 }

@@ -72,7 +72,7 @@ async fn a_leader_elsewhere_has_to_be_given() {
     let error = flagship(&args).await.unwrap_err();
     assert_eq!(error.exit, Exit::NotFound);
     assert!(
-        error.message.contains("newyork leads") && error.message.contains("--context"),
+        error.message.contains("the leader, newyork,") && error.message.contains("--context"),
         "{}",
         error.message
     );
@@ -132,7 +132,7 @@ async fn switchover_waits_until_the_target_is_ready() {
     });
     let slow = ["switchover", "--to", "sheffield", "--timeout", "300ms"];
     let error = run(&fleet, &slow).await.unwrap_err();
-    assert!(error.message.contains("sheffield is not ready as the leader yet"), "{}", error.message);
+    assert!(error.message.contains("waiting for sheffield to lead"), "{}", error.message);
     {
         let mut api = fleet.newyork.lock().unwrap();
         api.objects[0]["status"]["leading"] = json!(true);

@@ -78,31 +78,31 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
             "{apiVersion: v1, kind: ConfigMap, metadata: {name: {{ .Values.name }}}}",
             "FILE, document 1, line 1",
         ),
-        ("# nothing yet\n", "FILE holds no Kubernetes object: write at least one into it"),
+        ("# nothing yet\n", "no Kubernetes objects found in FILE: a payload needs at least one"),
         (
             &multicluster("a", "  payload:\n    kind: ConfigMap\n"),
-            "spec.payload: is no text: write `payload: |`",
+            "spec.payload: must be a string: use `payload: |`",
         ),
         (&multicluster("a", ""), "the payload is empty"),
-        (&multicluster("a", "  elction: {}\n"), "spec.elction: unknown field: write election"),
-        (&multicluster("a", "  mode: Quorum\n"), "spec.mode: unknown field: move it below election"),
-        (&multicluster("a", "  election: {mode: quorum}\n"), "write one of Availability, Quorum"),
+        (&multicluster("a", "  elction: {}\n"), "spec.elction: unknown field: did you mean election?"),
+        (&multicluster("a", "  mode: Quorum\n"), "spec.mode: unknown field: move it under election"),
+        (&multicluster("a", "  election: {mode: quorum}\n"), "expected one of Availability, Quorum"),
         (
             &multicluster("a", "  election: {failbackDelay: 45}\n"),
-            "spec.election.failbackDelay: is a number: write a duration with its unit, as in 45s",
+            "spec.election.failbackDelay: is a number: expected a duration with a unit, such as 45s",
         ),
-        (&multicluster("a", "  health: {promoteTimeout: 0}\n"), "as in 0s"),
+        (&multicluster("a", "  health: {promoteTimeout: 0}\n"), "such as 0s"),
         (&multicluster("a", "  fleet: ['https://a:1']\n"), "spec.fleet[0]: is a URL: remove https://"),
-        (&multicluster("a", "  fleet: a\n"), "spec.fleet: is a string: write a list"),
-        (&multicluster("a", &format!("  payload: >\n{}", indented(WEB))), "write `payload: |`"),
+        (&multicluster("a", "  fleet: a\n"), "spec.fleet: is a string: expected a list"),
+        (&multicluster("a", &format!("  payload: >\n{}", indented(WEB))), "`payload: |`"),
         (
             &multicluster("a", "").replace("MultiCluster", "Multicluster"),
-            "kind: is Multicluster: write MultiCluster",
+            "kind: is Multicluster: expected MultiCluster",
         ),
-        (&multicluster("a", "").replace("kube-vip", "kubevip"), "write kube-vip.io/v1alpha1"),
+        (&multicluster("a", "").replace("kube-vip", "kubevip"), "expected kube-vip.io/v1alpha1"),
         (
             &format!("{WEB}  replica: 3\n"),
-            "Deployment default/web: spec.replica: unknown field: write replicas",
+            "Deployment default/web: spec.replica: unknown field: did you mean replicas?",
         ),
         (
             "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {}}",
@@ -110,14 +110,14 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
         ),
         (
             "{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {a: 'b c'}}",
-            "data.a: is not valid: write base64",
+            "data.a: is not valid: expected base64",
         ),
         (&multicluster("a", "  payloadFrom: [{}]\n"), "spec.payloadFrom[0]: give exactly one of"),
     ];
     let mut unexpected = String::new();
     for (yaml, expected) in wrong {
         let (exit, text) = of_file("lint", yaml, &[]).await;
-        let is_told = text.contains(expected) && text.ends_with(" failed: the payload cannot be used\n");
+        let is_told = text.contains(expected) && text.ends_with(" failed: the payload is invalid\n");
         if exit != Exit::Failure || !is_told {
             unexpected += &format!("{yaml}\n  expected: {expected}\n{text}\n");
         }
@@ -132,12 +132,15 @@ async fn what_may_be_right_is_only_warned_of() {
     for (yaml, expected) in [
         (
             &*multicluster("a", &format!("  payload: '{secret}'\n")),
-            "may read the MultiCluster can read Secret shop/db",
+            "can read the MultiCluster can read Secret shop/db",
         ),
         (secret, "0 warnings"),
         (pvc, "binds only to the PersistentVolume disk"),
-        (&format!("{WEB}  fieldOfTomorrow: 1\n"), "spec.fieldOfTomorrow: unknown field, refused unless"),
-        ("{apiVersion: example.org/v1, kind: MultiCluster, metadata: {name: a}}", "has to serve it"),
+        (
+            &format!("{WEB}  fieldOfTomorrow: 1\n"),
+            "spec.fieldOfTomorrow: unknown field, which the API server rejects unless",
+        ),
+        ("{apiVersion: example.org/v1, kind: MultiCluster, metadata: {name: a}}", "needs its CRD"),
     ] {
         let (exit, text) = of_file("lint", yaml, &[]).await;
         assert!(
@@ -167,7 +170,7 @@ async fn all_is_said_at_once_and_nothing_if_all_is_well() {
         "{broken}"
     );
     assert!(of_file("lint", bad, &[]).await.1.contains("2 failed"));
-    let good = (Exit::Success, "2 objects, 0 warnings, 0 failed: the payload can be used\n".to_owned());
+    let good = (Exit::Success, "2 objects, 0 warnings, 0 failed: the payload is valid\n".to_owned());
     assert_eq!(of_file("lint", &format!("{WEB}---{PAGES}"), &[]).await, good);
     let namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}";
     assert_eq!(of_file("lint", namespace, &["--allow-cross-namespace"]).await.0, Exit::Success);
@@ -194,7 +197,7 @@ async fn data_that_does_not_come_along_is_warned_of() {
     };
     let warned = async |more: &str| of_file("lint", &database(more), &[]).await;
     let (exit, text) = warned("volumeClaimTemplates: [{metadata: {name: data}}]").await;
-    assert!(exit == Exit::Success && text.contains("what StatefulSet default/db claims stays"), "{text}");
+    assert!(exit == Exit::Success && text.contains("each PVC of StatefulSet default/db stays"), "{text}");
     assert!(warned("volumeClaimTemplates: []").await.1.contains("0 warnings"));
 }
 
@@ -206,9 +209,12 @@ async fn a_multiclusters_payload_is_read_with_what_lies_beside_it() {
     let alone = multicluster("newyork", &sources);
     let (exit, text) = of_file("lint", &alone, &[]).await;
     assert_eq!(exit, Exit::Success, "{text}");
-    assert!(text.contains("payload of MultiCluster shop/newyork\n  warn  spec.payloadFrom[0].secretKeyRef: Secret shop/more was not given"));
+    assert!(text.contains(
+        "payload of MultiCluster shop/newyork\n  warn  spec.payloadFrom[0].secretKeyRef: Secret \
+         shop/more is not in the input"
+    ));
     assert!(
-        text.contains("spec.payloadFrom[1].configMapKeyRef: ConfigMap shop/rest was not given"),
+        text.contains("spec.payloadFrom[1].configMapKeyRef: ConfigMap shop/rest is not in the input"),
         "{text}"
     );
     assert!(text.contains("1 object, 2 warnings"), "{text}");
@@ -221,9 +227,8 @@ async fn a_multiclusters_payload_is_read_with_what_lies_beside_it() {
     );
     let (exit, text) = of_file("lint", &beside, &[]).await;
     let expected = "payload of MultiCluster shop/newyork
-  warn  World in example.org/v1 is no kind of Kubernetes itself: every cluster of the fleet has to serve it. It is taken \
-                    for one that lives in a namespace
-3 objects, 1 warning, 0 failed: the payload can be used; read the warnings
+  warn  World in example.org/v1 is not a built-in kind, so every cluster in the fleet needs its CRD. It is assumed to be namespaced
+3 objects, 1 warning, 0 failed: the payload is valid, with warnings
 ";
     assert_eq!((exit, text.as_str()), (Exit::Success, expected));
     let (exit, text) = of_file("lint", &beside.replace("key: all}\n  - c", "key: al}\n  - c"), &[]).await;
@@ -251,7 +256,7 @@ async fn one_of_several_multiclusters_can_be_chosen() {
     assert_eq!(of_file("lint", &both, &["--name", "newyork"]).await.0, Exit::Success);
     let (exit, text) = of_file("lint", &both, &["--name", "paris"]).await;
     assert_eq!(exit, Exit::NotFound);
-    assert!(text.contains("there is newyork, sheffield"), "{text}");
+    assert!(text.contains("found: newyork, sheffield"), "{text}");
 }
 
 #[tokio::test]
@@ -267,7 +272,7 @@ async fn what_is_rendered_is_in_order_marked_and_read_again_as_the_same() {
     for added in ["namespace: shop", "kube-vip.io/multicluster: shop.newyork", "kube-vip.io/term: \"0\""] {
         assert_eq!(rendered.matches(added).count(), 2, "{added}\n{rendered}");
     }
-    let good = (Exit::Success, "2 objects, 0 warnings, 0 failed: the payload can be used\n".to_owned());
+    let good = (Exit::Success, "2 objects, 0 warnings, 0 failed: the payload is valid\n".to_owned());
     assert_eq!(of_file("lint", &rendered, &[]).await, good);
     // Again, and by itself: what was added is there already, and nothing else has changed on the way.
     let (_, again) = of_file("render", &rendered, &["--name", "newyork"]).await;

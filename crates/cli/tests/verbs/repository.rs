@@ -181,10 +181,13 @@ async fn what_a_command_leaves_undone_is_said() {
     let repository = Repository::example().await;
     repository.edit("clusters/sheffield/production/shop/web.yaml", |text| text + "      DATABASE_URL: db\n");
     for (line, undone) in [
-        (DENVER, "set DATABASE_URL: do so in clusters/denver/production/shop/web.yaml"),
-        ("add-environment test", "set DATABASE_URL: do so in clusters/newyork/test/shop/web.yaml"),
+        (DENVER, "set the variables DATABASE_URL: set them in clusters/denver/production/shop/web.yaml"),
+        (
+            "add-environment test",
+            "set the variables DATABASE_URL: set them in clusters/newyork/test/shop/web.yaml",
+        ),
         ("remove-cluster shefield", "no cluster shefield"),
-        ("add-app web --tenant shop --image nginx:2", "keeps the image"),
+        ("add-app web --tenant shop --image nginx:2", "to change its image"),
     ] {
         let said = repository.run(line).await;
         assert!(said.contains(undone), "{line}: {said}");
@@ -215,7 +218,7 @@ async fn edits_comments_and_the_marks_of_windows_survive() {
 
 #[tokio::test]
 async fn a_refusal_says_why_and_writes_nothing() {
-    Repository::empty().refuses("remove-tenant shop", "no fleet repository").await;
+    Repository::empty().refuses("remove-tenant shop", "not a fleet repository").await;
     let repository = Repository::example().await;
     repository.run("add-environment eu-production --cluster sheffield").await;
     for (line, why) in [
@@ -229,7 +232,7 @@ async fn a_refusal_says_why_and_writes_nothing() {
         ("add-tenant shop-eu", "namespace shop-eu-production"),
         ("add-tenant kube", "with the cluster"),
         (&format!("add-tenant {}", "a".repeat(50)), "63 characters"),
-        ("remove-cluster newyork", "serves sheffield"),
+        ("remove-cluster newyork", "manages cluster sheffield"),
         ("remove-cluster sheffield", "last member of web.shop.eu-production"),
     ] {
         repository.refuses(line, why).await;
@@ -244,15 +247,15 @@ async fn what_an_edit_has_made_unsafe_is_refused() {
             "environments/production/member.yaml",
             "spec: {election: {voters: ['${APP}-sheffield']}}",
             remove,
-            "majority",
+            "lose the quorum",
         ),
         ("clusters/sheffield/data.yaml", "kind: Namespace", remove, "would delete"),
         ("clusters/newyork/production/shop.yaml", "a: b\n---\nc: d", "remove-tenant shop", "would delete"),
-        (SEEDS, "spec: {fleet: [172.18.100.200]}", remove, "no line of its own"),
-        (MOUNTS, "[]", "add-environment test", "cannot be added to"),
+        (SEEDS, "spec: {fleet: [172.18.100.200]}", remove, "not on a line of its own"),
+        (MOUNTS, "[]", "add-environment test", "cannot append to"),
         ("overlays/newyork/member.yaml", "{", DENVER, "not valid YAML"),
         ("tenants/bank/namespace.yaml", "mine", "add-tenant bank", "overwritten"),
-        ("tenants/bank", "a file", "add-tenant bank", "cannot be read"),
+        ("tenants/bank", "a file", "add-tenant bank", "cannot read"),
     ] {
         let repository = Repository::example().await;
         repository.edit(path, |_| text.into());

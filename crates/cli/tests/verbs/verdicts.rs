@@ -60,10 +60,10 @@ async fn run(fleet: &Fleet, command: &[&str]) -> (Exit, String) {
 #[tokio::test]
 async fn no_command_reports_all_well_in_trouble() {
     let cases: [(Change, &str); 9] = [
-        (|_, standby| runs(standby, 2, 1), "RUNS TWICE"),
-        (|leader, _| runs(leader, 2, 0), "SERVES NOWHERE"),
-        (|leader, _| reports(leader, "Serving", "False", "NotServing"), "SERVES ONLY IN PART"),
-        (|leader, _| reports(leader, "Serving", "Unknown", "NotObserved"), "MAY SERVE NOWHERE"),
+        (|_, standby| runs(standby, 2, 1), "IS RUNNING TWICE"),
+        (|leader, _| runs(leader, 2, 0), "IS DOWN"),
+        (|leader, _| reports(leader, "Serving", "False", "NotServing"), "IS PARTLY DOWN"),
+        (|leader, _| reports(leader, "Serving", "Unknown", "NotObserved"), "MAY BE DOWN"),
         (|leader, _| missed_an_edit(leader), "the status of newyork is stale"),
         (|_, standby| missed_an_edit(standby), "the status of sheffield is stale"),
         (|leader, _| has_expired_lease(leader), "the status of newyork is stale"),
@@ -120,7 +120,7 @@ async fn a_stuck_rollout_that_serves_is_not_called_an_outage() {
     })
     .await;
     let (exit, text) = run(&fleet, &["status", "--fail-on-trouble"]).await;
-    assert!(exit == Exit::Failure && !text.contains("NOWHERE"), "{text}");
+    assert!(exit == Exit::Failure && !text.contains("THE PAYLOAD"), "{text}");
     let (exit, text) = run(&fleet, &["explain"]).await;
     assert!(exit == Exit::Failure && text.contains("might not survive a failover"), "{text}");
     assert!(text.contains("the status of newyork may be stale"), "no Lease can be read here: {text}");

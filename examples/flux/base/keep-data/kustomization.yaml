@@ -1,4 +1,4 @@
-# Flux never deletes these, even when their app goes. The daemon does the same for those in a payload.
+# Flux never prunes these kinds, even when their app is removed. The daemon also keeps them if they are in a payload.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,4 +1,4 @@
-# sheffield has no Flux. Its Kustomizations are kept in this cluster, and act through its kubeconfig.
+# sheffield has no Flux. Its Kustomizations live in this cluster and are applied with its kubeconfig.
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
 metadata:

@@ -1,4 +1,4 @@
-# What all members in production have in common. Add spec.election or spec.health here.
+# Settings shared by all members in production. Add spec.election or spec.health here.
 apiVersion: kube-vip.io/v1alpha1
 kind: MultiCluster
 metadata:

@@ -1,4 +1,4 @@
-# What all members in newyork have in common.
+# Settings shared by all members in newyork.
 apiVersion: kube-vip.io/v1alpha1
 kind: MultiCluster
 metadata:

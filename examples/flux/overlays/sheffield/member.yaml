@@ -1,4 +1,4 @@
-# What all members in sheffield have in common.
+# Settings shared by all members in sheffield.
 apiVersion: kube-vip.io/v1alpha1
 kind: MultiCluster
 metadata:

@@ -96,7 +96,10 @@ fn applications_are_added_without_a_certificate_or_a_restart() {
         let user = User::new(world).await?;
         let said = user.types("flagship status -A; flagship check -A; true").await?;
         ensure!(said.contains("default/web: twin: CallsignTaken"), "{said}");
-        ensure!(!["TWICE", "unmanaged", "never heard"].iter().any(|alarm| said.contains(alarm)), "{said}");
+        ensure!(
+            !["TWICE", "DUPLICATE", "unmanaged", "never heard"].iter().any(|alarm| said.contains(alarm)),
+            "{said}"
+        );
         apply(newyork, MORE, "./more").await?;
         status(newyork, MORE, |status| status.to_string().contains("limit of 3 fleets")).await?;
 
@@ -138,12 +141,15 @@ async fn commands(world: &World, newyork: &Member) -> Result<()> {
         user.types(&format!("kubectl --context {cluster} apply {secrets}")).await?;
     }
     let shown = user.types("flagship status -A").await?;
-    ensure!(shown.contains("4 fleets") && !shown.contains("TWICE"), "{shown}");
+    ensure!(
+        shown.contains("4 fleets") && !shown.contains("TWICE") && !shown.contains("DUPLICATE"),
+        "{shown}"
+    );
     user.insists("flagship check -A").await?;
     let checked = user.types("flagship check -n blog").await?;
     eprintln!("{checked}\n{}", user.types("flagship status -n blog && flagship explain -n blog").await?);
     ensure!(
-        checked.contains("cluster newyork") && checked.contains("blog/web: sheffield leads"),
+        checked.contains("cluster newyork") && checked.contains("blog/web: sheffield is the leader"),
         "{checked}"
     );
 

@@ -142,7 +142,7 @@ fn a_switchover_carries_the_size_within_the_successors_bounds() {
         ensure!(kubectl(&user, "sheffield", SIZE).await?.starts_with("12 "), "the edit resized it");
 
         set_payload(newyork, &[deployment("web"), hpa(2, 5)]).await?;
-        shows(&user, "flagship status", "newyork has a payload that differs from the leader's").await?;
+        shows(&user, "flagship status", "newyork's payload differs from the leader's").await?;
         for verb in ["switchover", "drill"] {
             let said = user.types(&format!("flagship {verb} --to newyork --dry-run")).await?;
             ensure!(said.contains("in newyork, the payload differs from that of sheffield"), "{said}");

@@ -64,7 +64,7 @@ fn it_goes_over_the_plain_manifests_and_lives_through_drains() {
                 &manual("install.md", "Without connect")?,
                 &manual("install.md", "Member certificates")?,
             ];
-            shell.says(&steps.concat(), &["on 2 nodes", "of every node"]).await.map(drop)
+            shell.says(&steps.concat(), &["on 2 nodes", "on every node"]).await.map(drop)
         })
         .await
     });

@@ -71,7 +71,7 @@ fn the_command_leaves_nothing_but_data() {
             sh deploy/uninstall.sh
             flagship uninstall
             kubectl -n $SYSTEM get pvc data"#;
-        shell.says(with_data, &["holds claims with data"]).await.map(drop)
+        shell.says(with_data, &["it contains PVCs"]).await.map(drop)
     });
 }
 

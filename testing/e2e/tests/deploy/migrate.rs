@@ -46,7 +46,7 @@ fn the_payload_runs_on_and_nothing_else_is_left() {
             let started = "kubectl get events --field-selector involvedObject.name=nginx-deployment2";
             shell.says(started, &["No resources found"]).await?;
             shell.fails(IS_ADMINISTRATOR, &["no"]).await?;
-            shell.says("flagship migrate --context newyork,sheffield", &["Nothing is left"]).await?;
+            shell.says("flagship migrate --context newyork,sheffield", &["Nothing to migrate"]).await?;
             let left = shell.run("kubectl get -A namespaces,sa,roles,services,leases,mc -o yaml").await?;
             for trace in
                 ["created-by", "leader-election-role", "metrics-service", "c31fe5d6", "vip.io/finalizer"]
@@ -91,10 +91,16 @@ fn what_would_run_twice_or_be_lost_is_refused_until_somebody_decides() {
 
             shell.fails("flagship migrate --context sheffield", &["in one cluster only"]).await?;
             shell.run("flagship migrate --context sheffield --alone --adopt-all --dry-run").await?;
-            shell.fails("flagship migrate --context newyork,sheffield,leeds", &["no context leeds"]).await?;
+            shell
+                .fails("flagship migrate --context newyork,sheffield,leeds", &["context leeds not found"])
+                .await?;
             let migrate = "flagship migrate --context newyork,sheffield";
-            let obstacles =
-                ["share the callsign", "has the name of", "a second one in kube-public", "did not create it"];
+            let obstacles = [
+                "share the callsign",
+                "has the same name as",
+                "a second copy in kube-public",
+                "did not create it",
+            ];
             eprintln!("{}", shell.fails(migrate, &obstacles).await?);
             shell
                 .fails(
@@ -130,8 +136,9 @@ fn a_second_fleet_keeps_its_rights_and_starts_no_second_payload() {
         shell.run(blue).await?;
         shell.fails("flagship install --check", &["--service-type NodePort"]).await?;
         let migrate = "flagship migrate --context newyork,sheffield --dry-run";
-        let said =
-            shell.fails(migrate, &["its payload in kube-public", "would found fleet federation"]).await?;
+        let said = shell
+            .fails(migrate, &["its payload in namespace kube-public", "would bootstrap fleet federation"])
+            .await?;
         for command in said.lines().filter(|line| line.trim_start().starts_with("kubectl ")) {
             shell.run(command).await?;
         }

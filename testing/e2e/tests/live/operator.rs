@@ -37,7 +37,7 @@ fn a_switchover_moves_the_lead_to_the_named_member_and_it_stays_there() {
         world.condition("newyork", "Ready", "True", "").await?;
         let before = world.facts("sheffield")?;
         let dry = flagship(world, &["switchover", "--to", "newyork", "--dry-run"])?;
-        ensure!(dry.contains("newyork is fit") && dry.contains("Nothing was changed"), "{dry}");
+        ensure!(dry.contains("newyork can take over") && dry.contains("Nothing was changed"), "{dry}");
         refused(world, &["switchover", "--to", "denver"], "no member of this fleet is called denver")?;
         refused(world, &["switchover", "--to", "sheffield"], "sheffield leads already")?;
         world.nothing_moves("sheffield", &before, secs(3)).await?;
@@ -97,7 +97,10 @@ fn a_pause_survives_restarts_and_holds_a_failover_back_until_it_is_ended() {
             }
             world.nothing_moves("sheffield", &before, secs(12)).await?;
             let status = flagship(world, &["status"])?;
-            ensure!(status.contains("PAUSED by an operator") && status.contains("network work"), "{status}");
+            ensure!(
+                status.contains("PAUSED by an administrator") && status.contains("network work"),
+                "{status}"
+            );
             let tls = world.fleet.tls_dir.display().to_string();
             ensure!(flagship(world, &["check", "--tls-dir", &tls]).is_err(), "nobody would take over");
             // The failover that does not happen, and then does; what the killed daemon left runs on.
@@ -107,9 +110,9 @@ fn a_pause_survives_restarts_and_holds_a_failover_back_until_it_is_ended() {
                 .condition("newyork", "Leading", "False", "nobody takes the lead before: flagship resume")
                 .await?;
             world.nothing_moves("sheffield", &before, secs(10)).await?;
-            refused(world, &["pause", "--reason", "more"], "nobody leads")?;
+            refused(world, &["pause", "--reason", "more"], "has no leader")?;
             let said = flagship(world, &["resume"])?;
-            ensure!(said.contains("newyork leads"), "{said}");
+            ensure!(said.contains("newyork is the leader"), "{said}");
             newyork.wait_leading(MINUTE).await?;
             sheffield.start_again().await?;
             sheffield.wait_gone(MINUTE).await?;
@@ -153,13 +156,13 @@ fn a_lead_is_forced_only_above_the_highest_term_and_with_everybody_named() {
             world
                 .condition("newyork", "Leading", "False", "nobody takes the lead before: flagship resume")
                 .await?;
-            refused_force(known - 1, "sheffield", "is not the highest")?;
+            refused_force(known - 1, "sheffield", "is higher than --above-term")?;
             refused_force(known, "", "cannot see them: sheffield")?;
             world.nothing_moves("sheffield", &before, secs(2)).await?;
             let args = force(known, "sheffield");
             let said = flagship(world, &args.iter().map(String::as_str).collect::<Vec<_>>())?;
             // Its payload was not stopped, whatever the operator says: that much can be seen.
-            ensure!(said.contains("the payload runs twice from now on"), "{said}");
+            ensure!(said.contains("it will now run twice"), "{said}");
             newyork.wait_leading(MINUTE).await?;
             ensure!(term(world, "newyork")? > known, "a new term");
             world.event(newyork, "by his word: sheffield").await?;

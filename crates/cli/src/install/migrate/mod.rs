@@ -28,7 +28,7 @@ pub(crate) async fn run(args: &MigrateArgs) -> Result<Exit, Stop> {
     let clusters = reach_all(&args.contexts).await?;
     let mut sites = survey(&clusters, args, "nothing was changed").await?;
     if sites.iter().all(|site| site.predecessor.all().next().is_none()) {
-        print("Nothing is left of the proof of concept.\n")?;
+        print("Nothing to migrate: no trace of the proof of concept was found.\n")?;
         return Ok(Exit::Success);
     }
     // A standby starts the payload the moment its leader ends, so all lose their rights before any is stopped.
@@ -88,7 +88,7 @@ async fn take_over(cluster: &Cluster, member: &Member, dry_run: bool) -> Result<
     }
     match member.is_dropped {
         true => delete(cluster, std::slice::from_ref(&member.name), dry_run).await,
-        false => tell(cluster, &format!("{} given Flagship's finalizer", member.name), dry_run),
+        false => tell(cluster, &format!("{} now has Flagship's finalizer", member.name), dry_run),
     }
 }
 
@@ -138,11 +138,12 @@ async fn replace_finalizer(cluster: &Cluster, member: &Member) -> Result<(), Clu
 fn next_steps(sites: &[Site<'_>]) -> String {
     let (running, idle): (Vec<_>, Vec<_>) = sites.iter().partition(|site| site.runs());
     let mut text = String::from(
-        "\nAfter the migration nothing fails over until Flagship runs. It needs\ncertificates, and your --image: see docs/migrate.md.\n",
+        "\nThere is no failover until Flagship is installed. It needs certificates\nand your --image: \
+         see docs/migrate.md.\n",
     );
     for (sites, when) in [
-        (running, "Install it first where a payload runs, and wait until it is ready"),
-        (idle, "Install it last where no payload runs"),
+        (running, "First install it in the clusters that run a payload, and wait until it is ready"),
+        (idle, "Install it last in the clusters that run no payload"),
     ] {
         if !sites.is_empty() {
             let commands: Vec<String> = sites.into_iter().map(install_command).collect();

@@ -33,8 +33,9 @@ fn of_site(site: &Site<'_>) -> Vec<String> {
     unbound.retain(|namespace| !site.bound.iter().any(|bound| bound == namespace));
     let unbound = unbound.into_iter().map(|namespace| {
         format!(
-            "{context}: Flagship runs here, and without the rights of the proof of concept could not stop its payload in \
-             {namespace}. Give it its own: {kubectl} create rolebinding {PAYLOADS} --namespace {} --clusterrole=edit \
+            "{context}: Flagship already runs here with the RBAC permissions of the proof of concept, \
+             and could not stop its payload in namespace {namespace} without them. Grant it its own: \
+             {kubectl} create rolebinding {PAYLOADS} --namespace {} --clusterrole=edit \
              --serviceaccount={SYSTEM}:{DAEMON}",
             quoted(namespace)
         )
@@ -43,7 +44,10 @@ fn of_site(site: &Site<'_>) -> Vec<String> {
         site.members.iter().filter(|one| one.is_unwanted).map(|one| one.callsign.as_str()).collect();
     emptied.retain(|callsign| !site.kept().any(|kept| kept.callsign == *callsign));
     let emptied = emptied.into_iter().map(|callsign| {
-        format!("{context}: --drop would leave no member of fleet {callsign} here. End it with @CONTEXT to mean one cluster")
+        format!(
+            "{context}: --drop would leave no member of fleet {callsign} in this cluster. Append \
+             @CONTEXT to limit it to one cluster"
+        )
     });
     unbound.chain(emptied).collect()
 }
@@ -59,13 +63,13 @@ fn of_fleet(callsign: &str, members: &[(&Site<'_>, &Member)], may_be_alone: bool
             is_alone &= other_context == context;
             if other_context == context {
                 obstacles.push(format!(
-                    "{context}: {other} and {name} share the callsign {callsign}, but a cluster is one member of a \
-                     fleet. Name the one to delete, as in {drop}"
+                    "{context}: {other} and {name} share the callsign {callsign}, but a cluster can have \
+                     only one member per fleet. Select the one to delete, for example with {drop}"
                 ));
             } else if other.name == name.name {
                 obstacles.push(format!(
-                    "{context}: {name} has the name of the member in {other_context}, but members are told apart by \
-                     name. Apply a copy under another name here, then add {drop}"
+                    "{context}: {name} has the same name as the member in {other_context}, but member \
+                     names must be unique. Create a copy with a different name in this cluster, then add {drop}"
                 ));
             }
         }
@@ -76,8 +80,9 @@ fn of_fleet(callsign: &str, members: &[(&Site<'_>, &Member)], may_be_alone: bool
         members.iter().filter(|(site, one)| runs && site.runs() && one.founds && !one.runs())
     {
         obstacles.push(format!(
-            "{}: {} would found fleet {callsign} before the cluster that runs its payload has Flagship. Until all have: {} \
-             --type merge --patch '{{\"spec\":{{\"ready\":false}}}}'",
+            "{}: {} would bootstrap fleet {callsign} and start a second payload before Flagship is \
+             installed in the cluster that runs it now. Set spec.ready to false until Flagship runs in \
+             all clusters: {} --type merge --patch '{{\"spec\":{{\"ready\":false}}}}'",
             site.cluster.context,
             member.name,
             member.name.kubectl(site.cluster, "patch")
@@ -85,8 +90,9 @@ fn of_fleet(callsign: &str, members: &[(&Site<'_>, &Member)], may_be_alone: bool
     }
     if is_alone && !may_be_alone {
         obstacles.push(format!(
-            "fleet {callsign} was found in one cluster only, and the proof of concept in any other would start the \
-             payload, too. Give all its clusters to --context, or add --alone if there is no other"
+            "fleet {callsign} was found in one cluster only; if the proof of concept runs in another, it \
+             would start a second payload. Pass all of the fleet's clusters to --context, or add --alone \
+             if there are no others"
         ));
     }
     obstacles
@@ -95,7 +101,7 @@ fn of_fleet(callsign: &str, members: &[(&Site<'_>, &Member)], may_be_alone: bool
 fn of_payload(site: &Site<'_>, member: &Member, adopt_all: bool) -> Vec<String> {
     let (name, edit) = (&member.name, member.name.kubectl(site.cluster, "edit"));
     if let Some(why) = &member.unreadable {
-        return vec![format!("the payload of {name} cannot be read ({why}). Mend it: {edit}")];
+        return vec![format!("cannot read the payload of {name} ({why}). Fix it: {edit}")];
     }
     if member.is_unwanted && !site.kept().any(|kept| kept.callsign == member.callsign) {
         // The mistake is in `--drop`, and its payload is not to be deleted for that.
@@ -106,8 +112,9 @@ fn of_payload(site: &Site<'_>, member: &Member, adopt_all: bool) -> Vec<String> 
         let abandoned = member.running().map(|part| &part.name).filter(|object| !heirs.contains(object));
         return Vec::from_iter(abandoned.map(|object| {
             format!(
-                "{name} goes, and nobody would look after its {object}. Add that to a payload that stays, or delete \
-                 it: {}",
+                "{name} will be deleted, which would leave its {object} unmanaged. Add that object to \
+                 the payload of a remaining MultiCluster. Or, if you no longer need it or any data it \
+                 holds, delete it: {}",
                 object.kubectl(site.cluster, "delete")
             )
         }));
@@ -117,15 +124,16 @@ fn of_payload(site: &Site<'_>, member: &Member, adopt_all: bool) -> Vec<String> 
         let object = &part.name;
         if part.would_move {
             obstacles.push(format!(
-                "{object} has no namespace in the payload of {name}, so Flagship would make a second one in {}. \
-                 Write `namespace: default` into it: {edit}",
+                "{object} has no namespace in the payload of {name}, so Flagship would create a second \
+                 copy in {}. Add `namespace: default` to its manifest: {edit}",
                 name.namespace
             ));
         }
         if part.origin == Origin::Stranger && !adopt_all {
             obstacles.push(format!(
-                "{object} is in the payload of {name}, but the proof of concept did not create it. Add --adopt-all \
-                 to have it come and go with the lead, or take it out: {edit}"
+                "{object} is in the payload of {name}, but the proof of concept did not create it. Pass \
+                 --adopt-all to let Flagship manage it (and delete it here on failover), or remove it \
+                 from the payload: {edit}"
             ));
         }
     }

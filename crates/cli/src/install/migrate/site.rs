@@ -118,7 +118,7 @@ impl Member {
         let payloads = flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
         let catalog = payloads.catalog().await.map_err(|error| ClusterError {
             what: error.to_string(),
-            next: format!("see: {} api-resources", cluster.kubectl),
+            next: format!("test API discovery: {} api-resources", cluster.kubectl),
         })?;
         for manifest in manifests.unwrap_or_default() {
             let kind = GroupKind { group: manifest.group.clone(), kind: manifest.kind.clone() };

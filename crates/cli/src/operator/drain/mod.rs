@@ -21,6 +21,7 @@ use crate::cluster::Cluster;
 use crate::exit::{Exit, Stop};
 use crate::hints::quoted;
 use crate::out::{print, regardless};
+use crate::selection::ambiguous;
 use crate::style::counted;
 
 /// Between two lists of all MultiClusters.
@@ -34,7 +35,11 @@ pub(crate) async fn run(args: &DrainArgs) -> Result<Exit, Stop> {
     let (cluster, residents) = residents(&survey, &args.cluster)?;
     let (context, mut tally) = (&cluster.context, Tally::default());
     let leads = residents.iter().filter(|(_, member)| member.status.leading).count();
-    print(&format!("{context} has {} and {}\n", counted(residents.len(), "member"), counted(leads, "lead")))?;
+    print(&format!(
+        "{context} has {} and leads {}\n",
+        counted(residents.len(), "member"),
+        counted(leads, "fleet")
+    ))?;
     // A closed terminal must not end a drain between two fleets.
     regardless(async {
         if args.dry_run {
@@ -46,18 +51,28 @@ pub(crate) async fn run(args: &DrainArgs) -> Result<Exit, Stop> {
         verify(cluster, &mut tally).await
     })
     .await?;
-    let context = quoted(context);
+    let (drained, context) = (scope(cluster), quoted(context));
     let (done, failed) = match args.dry_run {
         true => (
-            format!("{context} can be drained. Nothing was changed"),
-            format!("Nothing was changed. A drain of {context} would be incomplete"),
+            format!("{drained} can be drained. Nothing was changed"),
+            format!("Nothing was changed. A drain of {drained} would be incomplete"),
         ),
         false => (
-            format!("{context} is drained. End that with: flagship undrain {context}"),
-            format!("The drain of {context} is incomplete. Fix these causes and run it again"),
+            format!("{drained} is drained. To undo this: flagship undrain {context}"),
+            format!("The drain of {drained} is incomplete. Fix these problems and run it again"),
         ),
     };
     tally.finish(&survey, &done, &failed)
+}
+
+/// The cluster, or the part of it that `--fleet` or `-n` selects.
+fn scope(cluster: &Cluster) -> String {
+    let context = &cluster.context;
+    match (&cluster.fleet, &cluster.namespace) {
+        (Some(fleet), _) => format!("fleet {fleet} in {context}"),
+        (None, Some(namespace)) => format!("namespace {namespace} in {context}"),
+        (None, None) => context.clone(),
+    }
 }
 
 fn residents<'a>(
@@ -68,11 +83,17 @@ fn residents<'a>(
     if let Some((_, reason)) = survey.unreachable.iter().find(|(other, _)| other == context) {
         return Err(Stop::new(Exit::Unreachable, format!("{context}: {reason}")));
     }
+    if named.fleet.is_some() && survey.scenes.len() > 1 {
+        return Err(ambiguous(survey.scenes.iter().map(|scene| scene.view.callsign.as_str())));
+    }
     let all = survey.scenes.iter().flat_map(|scene| scene.found.iter().map(move |member| (scene, member)));
     let residents: Vec<Resident<'a>> = all.filter(|(_, member)| member.cluster.context == *context).collect();
     match residents.first() {
         Some(&(_, member)) => Ok((&member.cluster, residents)),
-        None => Err(Stop::new(Exit::NotFound, format!("no MultiCluster was found in {context}"))),
+        None => {
+            let fleet = named.fleet.as_ref().map(|fleet| format!(" of fleet {fleet}")).unwrap_or_default();
+            Err(Stop::new(Exit::NotFound, format!("no MultiCluster{fleet} found in {context}")))
+        }
     }
 }
 
@@ -130,7 +151,9 @@ async fn await_confirmations(
         let name = &member.name;
         tally.fail(
             scene,
-            &format!("{name} did not confirm the drain, so a lead may return to it; upgrade its daemon"),
+            &format!(
+                "{name} did not confirm the drain, so it may become the leader again; upgrade its daemon"
+            ),
         );
     }
     print(&format!("{} marked as drained\n", counted(marked.len() - waiting.len(), "member")))

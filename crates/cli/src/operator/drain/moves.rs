@@ -31,7 +31,10 @@ pub(super) async fn move_lead(args: &DrainArgs, scene: &Scene, member: &Found) -
         (None, true) => return Ok(format!("the lead is already leaving {}", member.name)),
         (Some(target), false) => {
             let callsign = &scene.view.callsign;
-            scene.say(&format!("{callsign}: preflight passed; {} hands over to {target}", member.name))?;
+            scene.say(&format!(
+                "{callsign}: preflight passed; {} is handing over the lead to {target}",
+                member.name
+            ))?;
             target
         }
         (None, false) => successor(member, args.timeout).await?,
@@ -39,7 +42,7 @@ pub(super) async fn move_lead(args: &DrainArgs, scene: &Scene, member: &Found) -
     let (followed, _steps) = captured(follow(scene, member, &target, began, args.timeout)).await;
     Ok(match followed? {
         Some(_) => format!("{target} leads and is ready ({:.1}s)", began.elapsed().as_secs_f64()),
-        None => format!("{target} leads; to wait for its payload, add its cluster with --context"),
+        None => format!("{target} leads; to also wait for its payload, add its cluster to --context"),
     })
 }
 
@@ -53,13 +56,13 @@ async fn request(args: &DrainArgs, scene: &Scene, member: &Found) -> Result<Opti
     let stays = |cause: &str| Stop::failure(format!("the lead stays with {name}: {cause}"));
     if !member.alive {
         return Err(Stop::failure(format!(
-            "{name} led and its daemon is down, so its payload may still run"
+            "{name} was the leader and its daemon is down, so its payload may still be running"
         )));
     }
     // A switchover ignores a pause, but a drain must not override whoever paused one fleet.
     if let Some(pause) = member.status.configuration.as_ref().and_then(|config| config.pause.as_ref()) {
         let reason = as_text(&pause.reason);
-        return Err(stays(&format!("the fleet is paused ({reason}); end that with: flagship resume")));
+        return Err(stays(&format!("the fleet is paused ({reason}); resume it: flagship resume")));
     }
     let mut order = order(args.reason.as_deref().unwrap_or("drain"));
     order.dry_run = args.dry_run;
@@ -98,7 +101,7 @@ async fn successor(member: &Found, timeout: Duration) -> Result<String, Stop> {
         if began.elapsed() >= timeout {
             let timeout = format_duration(timeout);
             return Err(Stop::failure(format!(
-                "nobody has taken over from {name} after {timeout}. See why: flagship explain"
+                "timed out after {timeout} waiting for a member to take over from {name}. See why: flagship explain"
             )));
         }
         tokio::time::sleep(POLL).await;

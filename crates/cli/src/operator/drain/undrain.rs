@@ -3,7 +3,7 @@
 use flagship_k8s_api::DRAINED_ANNOTATION;
 use serde_json::json;
 
-use super::residents;
+use super::{residents, scope};
 use crate::bounded::{REQUESTS, bounded};
 use crate::exit::{Exit, Stop};
 use crate::operator::args::DrainedCluster;
@@ -25,17 +25,20 @@ pub(crate) async fn run(args: &DrainedCluster) -> Result<Exit, Stop> {
             tally.fail(scene, &format!("{} is still drained: {}", member.name, stop.message));
         }
     }
-    let context = &cluster.context;
+    let context = scope(cluster);
     let done = match drained.len() {
-        0 => format!("no member in {context} is drained"),
+        0 => format!("{context} is not drained"),
         members => {
-            format!("{} undrained in {context}; rank and failback decide again", counted(members, "member"))
+            format!(
+                "{} undrained in {context}; the normal rank and failback rules apply again",
+                counted(members, "member")
+            )
         }
     };
     tally.finish(
         &survey,
         &done,
-        &format!("{context} is still drained in part. Fix these causes and run it again"),
+        &format!("{context} is still partly drained. Fix these problems and run the command again"),
     )
 }
 

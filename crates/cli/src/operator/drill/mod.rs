@@ -64,12 +64,12 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
     };
     let there = tokio::select! {
         there = interrupts.or(plan.go_there(began, report)) => there,
-        _ = hangup.recv() => Err(Stop::failure("its terminal was closed")),
+        _ = hangup.recv() => Err(Stop::failure("the terminal was closed")),
     };
     if there.is_err() {
         // A terminal that has gone must not keep the lead from returning.
         drop(print(&format!(
-            "The drill ends early. Returning to {}; Ctrl-C gives that up\n",
+            "Ending the drill early and moving the lead back to {}; press Ctrl-C to abort that\n",
             plan.home.name
         )));
     }
@@ -85,7 +85,10 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
         (Err(why), Ok(())) => Err(Stop::failure(format!("the drill failed: {why}\n{restored}"))),
         (there, Err(why)) => {
             let first = there.err().map(|why| format!("the drill failed: {why}\n")).unwrap_or_default();
-            Err(Stop::failure(format!("{first}the way back failed: {why}\n{}", plan.standing().await)))
+            Err(Stop::failure(format!(
+                "{first}moving the lead back failed: {why}\n{}",
+                plan.standing().await
+            )))
         }
     }
 }
@@ -106,7 +109,7 @@ impl Plan<'_> {
 
     /// Follows a move until the payload is ready.
     async fn measure(&self, from: &Found, to: &Found, began: Instant) -> Result<Move, Stop> {
-        print(&format!("\n{} hands over to {}\n", from.name, to.name))?;
+        print(&format!("\n{} is handing over the lead to {}\n", from.name, to.name))?;
         let status = follow(self.scene, from, &to.name, began, self.args.timeout).await?;
         let measured = Move::new(from, to, began.elapsed(), &status.unwrap_or_default());
         print(&format!("{measured}\n"))?;
@@ -124,7 +127,10 @@ impl Plan<'_> {
         loop {
             let why = match lost_volumes(self.home, before).await {
                 Ok(lost) if lost.is_empty() => return Ok(()),
-                Ok(lost) => format!("{name} no longer has the volume of {}", as_text(&lost.join(", "))),
+                Ok(lost) => format!(
+                    "in {name}, these PVCs are gone or no longer bound to their original volume: {}",
+                    as_text(&lost.join(", "))
+                ),
                 Err(error) => format!("cannot verify the volumes of {name}: {error}"),
             };
             if since.elapsed() >= REBIND.min(self.args.timeout) {
@@ -141,7 +147,9 @@ impl Plan<'_> {
         loop {
             let read = self.target.read().await;
             if read.as_ref().is_ok_and(|status| !(leads(status) && status.ready)) {
-                return Err(Stop::failure(format!("{name} did not stay ready as the leader")));
+                return Err(Stop::failure(format!(
+                    "{name} lost the lead or its payload stopped being ready"
+                )));
             }
             let left = self.args.hold.saturating_sub(since.elapsed());
             if left.is_zero() {
@@ -158,7 +166,7 @@ impl Plan<'_> {
         let since = Instant::now();
         loop {
             let (why, pause) = match self.leader().await {
-                None => (Stop::failure("no single member leads"), POLL),
+                None => (Stop::failure("the fleet has no leader, or more than one"), POLL),
                 Some(leader) if leader.name != self.home.name => match self.order(&leader, self.home).await {
                     Ok(began) => {
                         report.moves.push(self.measure(&leader, self.home, began).await?);
@@ -171,7 +179,13 @@ impl Plan<'_> {
                 Some(home) if home.status.ready && self.move_is_over(&home.status) => {
                     return self.restore_rank().await;
                 }
-                Some(home) => (Stop::failure(format!("{} has not settled as the leader", home.name)), POLL),
+                Some(home) => (
+                    Stop::failure(format!(
+                        "{} is the leader, but its payload is not ready or a move is still in progress",
+                        home.name
+                    )),
+                    POLL,
+                ),
             };
             if since.elapsed() >= self.args.timeout {
                 return Err(why);
@@ -219,12 +233,15 @@ impl Plan<'_> {
             lines.push(report::standing(one).await);
         }
         let Found { name, object, namespace, cluster, status, .. } = self.home;
-        lines.push(format!("Unless {name} leads, return with: flagship switchover --to {}", quoted(name)));
+        lines.push(format!(
+            "If {name} is not the leader, move the lead back: flagship switchover --to {}",
+            quoted(name)
+        ));
         if !status.chosen {
             let annotation = quoted(&format!("{BY_RANK_ANNOTATION}={}", self.home.by_rank("drill")));
             let (kubectl, namespace, name) = (&cluster.kubectl, quoted(namespace), quoted(object));
             lines.push(format!(
-                "Then let rank decide again: {kubectl} annotate mc -n {namespace} {name} {annotation}"
+                "Then re-enable failback by rank: {kubectl} annotate mc -n {namespace} {name} {annotation}"
             ));
         }
         lines.join("\n")
@@ -252,6 +269,6 @@ impl Interrupts {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
         }
-        Err(Stop::failure("it was interrupted"))
+        Err(Stop::failure("interrupted by a signal"))
     }
 }

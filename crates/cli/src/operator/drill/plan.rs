@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flagship_k8s_api::{MemberNameText, OrderKind};
+use flagship_k8s_api::MemberNameText;
 use flagship_payload::{CALL_TIMEOUT, Cluster, IGNORE_PREFLIGHT_ANNOTATION, Owner, Reach, Severity};
 use serde_json::json;
 
@@ -13,7 +13,7 @@ use crate::manifests;
 use crate::operator::args::DrillArgs;
 use crate::operator::effects::tell_what_stays;
 use crate::operator::scene::{Found, Scene, order};
-use crate::operator::switchover::{other_settings, print_warnings};
+use crate::operator::switchover::{other_settings, print_warnings, request};
 use crate::outlook::{Outlook, outlook};
 
 pub(super) struct Plan<'a> {
@@ -27,13 +27,13 @@ pub(super) struct Plan<'a> {
 }
 
 fn refusal(exit: Exit, why: &str) -> Stop {
-    Stop::new(exit, format!("no drill was begun: {why}"))
+    Stop::new(exit, format!("drill not started: {why}"))
 }
 
 impl<'a> Plan<'a> {
     pub(super) async fn make(scene: &'a Scene, args: &'a DrillArgs) -> Result<Self, Stop> {
         if let Some((context, reason)) = scene.unreachable.first() {
-            return Err(refusal(Exit::Unreachable, &format!("{context} cannot be asked: {reason}")));
+            return Err(refusal(Exit::Unreachable, &format!("{context} is unreachable: {reason}")));
         }
         let home = scene.leader()?;
         let Outlook { verdict, remedy, unfit } =
@@ -49,7 +49,11 @@ impl<'a> Plan<'a> {
         }
         let target = target(scene, home, args).await?;
         if other_settings(&target.name, &target.status).is_some() {
-            let why = format!("{} would put other election settings in force: flagship check", target.name);
+            let why = format!(
+                "{} has different spec.election settings, which would apply to the whole fleet. Compare \
+                 them: flagship check",
+                target.name
+            );
             return Err(refusal(Exit::Failure, &why));
         }
         Ok(Self { scene, args, home, target, verdict })
@@ -82,7 +86,7 @@ async fn no_way_back(home: &Found) -> Option<String> {
         return Some("it is not ready. See why: flagship status".into());
     }
     let Some(settings) = home.spec.settings().ok().filter(|settings| settings.candidate) else {
-        return Some("its spec does not make it a candidate".into());
+        return Some("its spec is invalid or sets candidate: false".into());
     };
     let cluster = Cluster::new(home.cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
     if let Some(why) = Box::pin(no_node(home, &cluster)).await {
@@ -97,7 +101,7 @@ async fn no_way_back(home: &Found) -> Option<String> {
         .await
     {
         Ok(closed) => closed.first().map(|gate| as_text(&gate.to_string())),
-        Err(error) => Some(format!("its gates cannot be read: {error}")),
+        Err(error) => Some(format!("cannot read its health gates: {error}")),
     }
 }
 
@@ -107,7 +111,7 @@ async fn no_node(home: &Found, cluster: &Cluster) -> Option<String> {
     let plan = manifests::plan(cluster, &owner, &home.spec).await?;
     let obstacle = match cluster.preflight_restart(&plan).await {
         Ok(found) => found.into_iter().find(|obstacle| obstacle.severity > Severity::Warning)?,
-        Err(error) => return Some(format!("its nodes cannot be checked: {error}")),
+        Err(error) => return Some(format!("cannot check its nodes: {error}")),
     };
     let ignored = home.annotation(IGNORE_PREFLIGHT_ANNOTATION).await.unwrap_or_default();
     let why = format!(
@@ -121,18 +125,21 @@ async fn target<'a>(scene: &'a Scene, home: &Found, args: &DrillArgs) -> Result<
     let mut order = order(&args.reason);
     order.to = args.to.clone().map(MemberNameText);
     order.dry_run = true;
-    let answer = home.command(OrderKind::Switchover, &order).await?;
+    let answer = request(scene, home, &order).await?;
     print_warnings(&answer)?;
     let name = answer.target.unwrap_or_default();
     let Some(target) = scene.find(&name) else {
-        let why = format!("only {name} could give the lead back, so add its cluster with --context");
+        let why = format!("the cluster of {name} is needed to move the lead back: add it to --context");
         return Err(refusal(Exit::NotFound, &why));
     };
     // Changes nothing, and takes the same right as the order to return.
     match target.annotate(json!({})).await {
         Ok(()) => Ok(target),
-        Err(stop) => {
-            Err(refusal(stop.exit, &format!("{name} could not be told to give the lead back: {stop}")))
-        }
+        Err(stop) => Err(refusal(
+            stop.exit,
+            &format!(
+                "cannot annotate the MultiCluster of {name}, which is needed to move the lead back: {stop}"
+            ),
+        )),
     }
 }

@@ -82,7 +82,7 @@ pub(super) async fn standing(member: &Found) -> String {
         Ok(status) => {
             let ready = if status.ready { "ready" } else { "not ready" };
             let role = status.role.as_deref().unwrap_or("no role");
-            format!("{role}, {ready}; objects of the payload there: {}", status.inventory.len())
+            format!("{role}, {ready}; payload objects: {}", status.inventory.len())
         }
         Err(error) => format!("UNREACHABLE: {error}"),
     };

@@ -104,7 +104,8 @@ pub(in crate::payload) fn check(objects: &[PlannedObject]) -> Report {
             match field.is_typo {
                 true => report.failures.push(format!("{at}: {path}: unknown field: {advice}")),
                 false => report.warnings.push(format!(
-                    "{at}: {path}: unknown field, refused unless the cluster is newer than this program: {advice}"
+                    "{at}: {path}: unknown field, which the API server rejects unless it is newer than \
+                     this CLI: {advice}"
                 )),
             }
         }
@@ -119,7 +120,7 @@ fn check_workload(kind: &GroupKind, body: &Value, findings: &mut Findings) {
         return;
     }
     if body["spec"].is_null() {
-        return findings.add("spec", "is required: describe the pods to run");
+        return findings.add("spec", "is required");
     }
     let (template, prefix) = match kind.kind.as_str() {
         "Pod" => (body, ""),
@@ -130,14 +131,14 @@ fn check_workload(kind: &GroupKind, body: &Value, findings: &mut Findings) {
         return;
     }
     if template["spec"].is_null() {
-        findings.add(format!("{prefix}spec"), "is required: write a mapping with containers");
+        findings.add(format!("{prefix}spec"), "is required: expected a mapping with containers");
     }
     if !prefix.is_empty() {
         metadata::check_labels_and_annotations(&template["metadata"], &format!("{prefix}metadata"), findings);
     }
     let selected = body["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
     for (key, _) in selected.filter(|(key, value)| template["metadata"]["labels"][key] != **value) {
-        let message = format!("does not match spec.selector: give both the same value for {key}");
+        let message = format!("does not match spec.selector: set the same value for {key} in both");
         findings.add(format!("{prefix}metadata.labels"), message);
     }
     for list in ["initContainers", "containers"] {

@@ -30,8 +30,10 @@ impl Name {
             Self::PathSegment => (!name.contains(['/', '%']), "a name without / and %".into()),
         };
         if !is_valid {
-            findings
-                .add(path, format!("is not a valid name: write {form}, with a letter or digit at both ends"));
+            findings.add(
+                path,
+                format!("is not a valid name: use {form}, starting and ending with a letter or digit"),
+            );
         }
     }
 }
@@ -46,15 +48,19 @@ pub(super) fn check(metadata: &Value, name: Name, findings: &mut Findings) {
 }
 
 pub(super) fn check_labels_and_annotations(metadata: &Value, path: &str, findings: &mut Findings) {
-    const WORD: &str = "at most 63 letters, digits, `-`, `_` and `.`, with a letter or digit at both ends";
+    const WORD: &str =
+        "at most 63 letters, digits, `-`, `_` and `.`, starting and ending with a letter or digit";
     for field in ["labels", "annotations"] {
         let is_label = field == "labels";
         for (key, value) in metadata[field].as_object().into_iter().flatten() {
             let path = || join(&format!("{path}.{field}"), key);
             if !is_key(&if is_label { key.clone() } else { key.to_lowercase() }) {
-                findings.add(path(), format!("is not a valid key: write {WORD}, optionally after `DOMAIN/`"));
+                findings.add(
+                    path(),
+                    format!("is not a valid key: use {WORD}, with the optional prefix `DOMAIN/`"),
+                );
             } else if is_label && value.as_str().is_some_and(|value| !value.is_empty() && !is_word(value)) {
-                findings.add(path(), format!("is not a valid label value: write {WORD}"));
+                findings.add(path(), format!("is not a valid label value: use {WORD}"));
             }
         }
     }

@@ -52,7 +52,7 @@ fn type_errors(manifest: &Manifest) -> Vec<FieldError> {
         ("kind", manifest.kind.clone(), MultiCluster::kind(&())),
     ];
     let wrong = fields.into_iter().filter(|(_, found, right)| found != right);
-    wrong.map(|(path, found, right)| FieldError::new(path, format!("is {found}: write {right}"))).collect()
+    wrong.map(|(path, found, right)| FieldError::new(path, format!("is {found}: expected {right}"))).collect()
 }
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
@@ -75,7 +75,7 @@ fn schema_errors(body: &Value) -> Vec<FieldError> {
     if let Some(error) = findings.invalid.iter_mut().find(|error| error.path == "spec.payload")
         && !body["spec"]["payload"].is_string()
     {
-        error.message = "is no text: write `payload: |` and indent the manifests below it".into();
+        error.message = "must be a string: use `payload: |` and indent the manifests below it".into();
     }
     let unknown = findings.unknown.into_iter().map(|field| FieldError {
         message: format!("unknown field: {}", field.error.message),
@@ -89,7 +89,7 @@ fn follow_errors(spec: &MultiClusterSpec) -> impl Iterator<Item = FieldError> {
     let entries = spec.follow.iter().enumerate().filter(|_| spec.apply.kube_config.is_some());
     entries.filter(|(_, entry)| entry.addresses.is_empty() || entry.local.is_some()).map(|(at, _)| {
         let message =
-            "with spec.apply.kubeConfig the payload runs in another cluster: write addresses, and no local";
+            "spec.apply.kubeConfig runs the payload in a remote cluster, so set addresses and omit local";
         FieldError::new(format!("spec.follow[{at}]"), message)
     })
 }

@@ -69,7 +69,7 @@ impl<'a> Validator<'a> {
             (None, Value::Bool(_) | Value::Array(_) | Value::Object(_))
                 if schema["x-kubernetes-int-or-string"] == true =>
             {
-                self.findings.add(path, format!("is {}: write a number or a string", describe(value)));
+                self.findings.add(path, format!("is {}: expected a number or a string", describe(value)));
             }
             (None, _) | (Some("boolean"), Value::Bool(_)) | (Some("number"), Value::Number(_)) => {}
             (Some("object"), Value::Object(fields)) => self.object(schema, fields, path),
@@ -110,9 +110,9 @@ impl<'a> Validator<'a> {
         let similar = closest(key, known().map(|(name, _)| name.as_str()));
         let is_its_parent = |field: &'a Value| self.resolve(field)["properties"].get(key).is_some();
         let advice = match (similar, known().find(|(_, field)| is_its_parent(field))) {
-            (Some(name), _) => format!("write {name}"),
-            (None, Some((parent, _))) => format!("move it below {parent}"),
-            (None, None) => format!("remove it, or write one of {}", field_names(schema)),
+            (Some(name), _) => format!("did you mean {name}?"),
+            (None, Some((parent, _))) => format!("move it under {parent}"),
+            (None, None) => format!("remove it, or use one of {}", field_names(schema)),
         };
         let is_typo = similar.is_some_and(|name| !fields.contains_key(name));
         self.findings.unknown.push(UnknownField { error: FieldError::new(path, advice), is_typo });
@@ -120,7 +120,7 @@ impl<'a> Validator<'a> {
 
     fn array(&mut self, schema: &'a Value, items: &[Value], path: &str) {
         if let Some(most) = limit(&schema["maxItems"]).filter(|most| items.len() > *most) {
-            return self.findings.add(path, format!("has {} entries: write at most {most}", items.len()));
+            return self.findings.add(path, format!("has {} entries: the maximum is {most}", items.len()));
         }
         for (at, item) in items.iter().enumerate() {
             self.check(&schema["items"], item, &format!("{path}[{at}]"));
@@ -135,7 +135,7 @@ impl<'a> Validator<'a> {
         for (at, item) in items.iter().enumerate().filter(|_| is_unique && schema["maxItems"].is_number()) {
             if let Some(first) = items[..at].iter().position(|other| is_same(item, other)) {
                 self.findings
-                    .add(format!("{path}[{at}]"), format!("repeats {path}[{first}]: remove one of them"));
+                    .add(format!("{path}[{at}]"), format!("duplicates {path}[{first}]: remove one of them"));
             }
         }
     }
@@ -144,11 +144,11 @@ impl<'a> Validator<'a> {
         let length = text.chars().count();
         let is_base64 = || ByteString::deserialize(&Value::from(text.replace(['\r', '\n'], ""))).is_ok();
         if let Some(most) = limit(&schema["maxLength"]).filter(|most| length > *most) {
-            self.findings.add(path, format!("has {length} characters: write at most {most}"));
+            self.findings.add(path, format!("has {length} characters: the maximum is {most}"));
         } else if length == 0 && limit(&schema["minLength"]).is_some_and(|least| least > 0) {
             self.findings.add(path, format!("is empty: {}", form(schema, &Value::Null)));
         } else if let Some(least) = limit(&schema["minLength"]).filter(|least| length < *least) {
-            self.findings.add(path, format!("has {length} characters: write at least {least}"));
+            self.findings.add(path, format!("has {length} characters: the minimum is {least}"));
         } else if !matches(schema, text)
             || (schema["enum"].is_array() && !strings(&schema["enum"]).any(|allowed| allowed == text))
             || (schema["format"] == "byte" && !is_base64())
@@ -224,29 +224,29 @@ fn describe(value: &Value) -> &'static str {
 /// How to write a value of this schema, in place of `found`.
 fn form(schema: &Value, found: &Value) -> String {
     match schema["type"].as_str() {
-        Some("boolean") => "write true or false, without quotes".into(),
+        Some("boolean") => "expected true or false, without quotes".into(),
         Some("integer") => match (schema["minimum"].as_f64(), schema["maximum"].as_f64()) {
             (Some(least), Some(most)) => {
-                format!("write a whole number from {least} to {most}, without quotes")
+                format!("expected a whole number from {least} to {most}, without quotes")
             }
-            _ => "write a whole number, without quotes".into(),
+            _ => "expected a whole number, without quotes".into(),
         },
-        Some("array") => "write a list, with `- ` before each entry".into(),
+        Some("array") => "expected a list, with `- ` before each entry".into(),
         Some("object") if schema["properties"].is_object() => {
-            format!("write a mapping with the fields {}", field_names(schema))
+            format!("expected a mapping with the fields {}", field_names(schema))
         }
-        Some("object") => "write a mapping of `key: value` lines".into(),
+        Some("object") => "expected a mapping of `key: value` lines".into(),
         Some("string") => string_form(schema, found),
-        _ => "write a number".into(),
+        _ => "expected a number".into(),
     }
 }
 
 fn string_form(schema: &Value, found: &Value) -> String {
     if schema["enum"].is_array() {
-        return format!("write one of {}", strings(&schema["enum"]).collect::<Vec<_>>().join(", "));
+        return format!("expected one of {}", strings(&schema["enum"]).collect::<Vec<_>>().join(", "));
     }
     if schema["format"] == "byte" {
-        return "write base64; a Secret takes plain text in stringData".into();
+        return "expected base64; for plain text in a Secret, use stringData".into();
     }
     let accepts = |good: &[&str], bad: &[&str]| {
         good.iter().all(|text| matches(schema, text)) && !bad.iter().any(|text| matches(schema, text))
@@ -254,12 +254,14 @@ fn string_form(schema: &Value, found: &Value) -> String {
     let with_unit = format!("{}s", if found.is_number() { found } else { &Value::Null });
     match schema["pattern"].as_str() {
         Some(_) if accepts(&["1m30s"], &["a"]) => match parse_duration(&with_unit) {
-            Ok(_) => format!("write a duration with its unit, as in {with_unit}"),
-            Err(_) => "write a duration with its unit, as in 500ms, 30s or 1m30s".into(),
+            Ok(_) => format!("expected a duration with a unit, such as {with_unit}"),
+            Err(_) => "expected a duration with a unit, such as 500ms, 30s or 1m30s".into(),
         },
-        _ if found.is_number() || found.is_boolean() => "write a string, in quotes".into(),
-        Some(_) if accepts(&["a-1"], &["A", "a.b"]) => "write lower-case letters, digits and hyphens".into(),
-        Some(pattern) => format!("write a string that matches {pattern}"),
-        None => "write a string".into(),
+        _ if found.is_number() || found.is_boolean() => "expected a string, in quotes".into(),
+        Some(_) if accepts(&["a-1"], &["A", "a.b"]) => {
+            "expected lower-case letters, digits and hyphens".into()
+        }
+        Some(pattern) => format!("expected a string that matches {pattern}"),
+        None => "expected a string".into(),
     }
 }

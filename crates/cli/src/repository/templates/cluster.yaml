@@ -1,4 +1,4 @@
-# What all members in <cluster> have in common.
+# Settings shared by all members in <cluster>.
 apiVersion: kube-vip.io/v1alpha1
 kind: MultiCluster
 metadata:

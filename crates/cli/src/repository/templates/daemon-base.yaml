@@ -1,4 +1,4 @@
-# install.yaml is what `flagship install` prints. Write it anew to choose an image or to upgrade.
+# install.yaml is the output of `flagship install`. Regenerate it to change the image or to upgrade.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -3,7 +3,7 @@ kind: RoleBinding
 metadata:
   name: kube-vip-multi-cluster-payloads
   annotations:
-    # Without it the daemon could not stop a payload.
+    # Never pruned: the daemon needs these permissions to stop a payload.
     kustomize.toolkit.fluxcd.io/prune: disabled
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit}
 subjects:

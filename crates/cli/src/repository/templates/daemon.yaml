@@ -1,4 +1,4 @@
-# The daemon of this cluster. Patch its Service here, so that it gets the address in ../member.yaml.
+# The daemon of this cluster. Patch its Service here to give it the address set in ../member.yaml.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Whom the members of <environment> in <cluster> dial. A cluster that is added later dials them.
+# Peers that the members of <environment> in <cluster> connect to. Clusters added later connect to these members.
 apiVersion: kube-vip.io/v1alpha1
 kind: MultiCluster
 metadata:

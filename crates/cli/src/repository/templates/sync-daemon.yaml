@@ -10,6 +10,6 @@ spec:
   retryInterval: 30s
   wait: true
   timeout: 5m
-  # The daemon has to outlive its MultiClusters. `flagship uninstall` removes it.
+  # The daemon must outlive its MultiClusters. `flagship uninstall` removes it.
   prune: false
   deletionPolicy: Orphan

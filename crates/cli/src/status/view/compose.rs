@@ -155,7 +155,7 @@ fn paused(pause: &PauseView, now: Timestamp) -> String {
         .since
         .map(|since| format!(" since {} ({} ago)", since.strftime("%Y-%m-%d %H:%M:%SZ"), age(now, since)));
     format!(
-        "PAUSED by an operator{}: {}. No failure, rank or health moves the lead until: flagship resume",
+        "PAUSED by an administrator{}: {}. Automatic failover and failback are off until you run: flagship resume",
         since.unwrap_or_default(),
         as_text(&pause.reason)
     )
@@ -241,8 +241,9 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         stale: staleness(object, found.renewal)
             .filter(|_| found.silence.is_none())
             .map(|why| format!("the status of {} is stale: {why}", found.name)),
-        unverified: (has_status && found.renewal == Renewal::Unknown && found.silence.is_none())
-            .then(|| format!("the status of {} may be stale: its daemon's Lease was not read", found.name)),
+        unverified: (has_status && found.renewal == Renewal::Unknown && found.silence.is_none()).then(|| {
+            format!("the status of {} may be stale: its daemon's Lease could not be read", found.name)
+        }),
         workloads: found.workloads.cloned().unwrap_or_default(),
         may_lead,
         forgotten: found.forgotten,
@@ -317,7 +318,7 @@ fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
             status: "Unknown".into(),
             reason: "NoStatus".into(),
             message: format!(
-                "no daemon has written a status: is flagship running in this cluster? {}",
+                "no daemon has written a status, so Flagship may not be running in this cluster. {}",
                 start(kubectl)
             ),
         }];
@@ -368,14 +369,14 @@ fn alarms(
 ) -> Vec<String> {
     let mut alarms = Vec::new();
     if callsign.is_empty() {
-        alarms.push("no callsign: set spec.callsign to the name of the fleet".into());
+        alarms.push("no callsign: set spec.callsign to the fleet's name".into());
         return alarms;
     }
     if leaders.len() > 1 {
         let names: Vec<String> =
             leaders.iter().map(|leader| format!("{} (term {})", leader.member, leader.term)).collect();
         alarms.push(format!(
-            "TWO LEADERS AT ONCE: {}. The payload runs in both clusters until they meet again",
+            "TWO LEADERS (split brain): {}. The payload runs in both clusters until they can reach each other again",
             names.join(" and ")
         ));
     }
@@ -392,12 +393,12 @@ fn alarms(
     for (at, one) in found.iter().enumerate() {
         if let Some(other) = found[..at].iter().find(|other| other.name == one.name) {
             let remedy = match one.object.uses_cluster_identity() {
-                true if other.context == one.context => "give one of the two objects another callsign",
+                true if other.context == one.context => "change the callsign of one of the two MultiClusters",
                 true => "give each cluster its own --cluster-name",
-                false => "rename one of the two objects",
+                false => "recreate the MultiCluster that is not leading under another name",
             };
             alarms.push(format!(
-                "ONE NAME TWICE: {} in {} and in {}; {remedy}",
+                "DUPLICATE MEMBER NAME: {} exists in {} and in {}; {remedy}",
                 one.name, other.context, one.context
             ));
         }
@@ -425,8 +426,8 @@ fn forgotten_and_alive(one: &Found<'_>, found: &[Found<'_>]) -> Option<String> {
     let by: Vec<&str> = found.iter().filter(by).map(|other| other.name.as_str()).collect();
     (one.renewal == Renewal::Recent && !by.is_empty()).then(|| {
         format!(
-            "{} was forgotten by {}, and its daemon runs: it is a member again as soon as one of them reaches the other; what \
-             keeps them apart is shown by: flagship check",
+            "{} was forgotten by {}, but its daemon is still running. It rejoins as soon as they can \
+             connect; find out why they cannot: flagship check",
             one.name,
             by.join(", ")
         )
@@ -444,8 +445,8 @@ fn old_news(one: &Found<'_>, now: Timestamp) -> Option<String> {
     let label = owner_label(namespace, one.object.metadata.name.as_deref().unwrap_or_default());
     (silence.may_lead(status) || left_behind(status) > 0).then(|| {
         format!(
-            "{what}. It was forgotten, so nobody waits for it; what it applied and still runs is shown by: {} get all -A -l \
-             {MULTICLUSTER_LABEL}={label}",
+            "{what}. It was forgotten, so the fleet no longer waits for it; list what is still running \
+             there: {} get all -A -l {MULTICLUSTER_LABEL}={label}",
             one.kubectl
         )
     })

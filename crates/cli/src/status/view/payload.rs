@@ -30,30 +30,42 @@ pub(super) fn alarm(
     let places: Vec<&str> = holders.chain(lost).chain(followed).collect();
     let leader = statuses.iter().find(|(name, status)| status.leading && leads(name));
     Some(match (places.as_slice(), leader) {
-        ([], Some((name, _))) => format!("THE PAYLOAD RUNS NOWHERE: {name} leads, and has not applied it"),
-        ([], None) if all_answered && !fleet.members.iter().any(MemberView::is_unasked) => {
-            "THE PAYLOAD RUNS NOWHERE: nobody leads".into()
+        ([], Some((name, _))) => {
+            format!("THE PAYLOAD IS NOT RUNNING: the leader, {name}, has not applied it")
         }
-        ([], None) => "THE PAYLOAD RUNS NOWHERE in the clusters that answered: nobody leads there".into(),
+        ([], None) if all_answered && !fleet.members.iter().any(MemberView::is_unasked) => {
+            "THE PAYLOAD IS NOT RUNNING: the fleet has no leader".into()
+        }
+        ([], None) => {
+            "THE PAYLOAD IS NOT RUNNING in any reachable cluster: none of them is the leader".into()
+        }
         ([place], Some((name, status))) if place == name => not_serving(name, status, seen(name)?)?,
         ([place], Some((name, _))) => {
-            format!("THE PAYLOAD IS NOT WITH THE LEADER: it is in {place}, and {name} has not applied it")
+            format!(
+                "THE PAYLOAD IS NOT ON THE LEADER: it is in {place}, and the leader, {name}, has not applied it"
+            )
         }
         ([place], None) if seen(place).is_some_and(Workloads::all_down) => {
-            format!("THE PAYLOAD SERVES NOWHERE: nobody leads, and no pod is ready in {place}")
+            format!("THE PAYLOAD IS DOWN: the fleet has no leader, and no pod is ready in {place}")
         }
         ([lost], None) if may_lead(lost) && !statuses.iter().any(|(name, _)| name == lost) => {
-            format!("THE PAYLOAD MAY RUN NOWHERE: {lost} led and is Down, and nobody has taken over")
+            format!(
+                "THE PAYLOAD MAY NOT BE RUNNING: the last leader, {lost}, is Down, and no member has taken over"
+            )
         }
         ([_], _) => return None,
         (several, _) if several.iter().filter(|name| leads(name) || is_up(name)).count() > 1 => {
             let strays = several.iter().filter(|name| !leads(name));
             let strays = strays.filter_map(|name| {
-                Some(format!("; {name} does not lead and runs {}", seen(name)?.up.first()?))
+                Some(format!("; {name} is not the leader but runs {}", seen(name)?.up.first()?))
             });
-            format!("THE PAYLOAD RUNS TWICE: in {}{}", several.join(" and "), strays.collect::<String>())
+            format!(
+                "THE PAYLOAD IS RUNNING TWICE: in {}{}",
+                several.join(" and "),
+                strays.collect::<String>()
+            )
         }
-        (several, _) => format!("THE PAYLOAD MAY RUN TWICE: in {}", several.join(" and ")),
+        (several, _) => format!("THE PAYLOAD MAY BE RUNNING TWICE: in {}", several.join(" and ")),
     })
 }
 
@@ -61,19 +73,19 @@ pub(super) fn alarm(
 fn not_serving(name: &str, status: &MultiClusterStatus, seen: &Workloads) -> Option<String> {
     let serving = conditions::get(&status.conditions, ConditionType::Serving);
     let (alarm, cause) = match serving.map(|serving| (serving.status.as_str(), &serving.message)) {
-        Some(("False", why)) if seen.all_down() => ("SERVES NOWHERE", why.clone()),
+        Some(("False", why)) if seen.all_down() => ("IS DOWN", why.clone()),
         Some(("False", why)) if seen.up.is_empty() => ("IS NOT SERVING", why.clone()),
-        Some(("False", why)) => ("SERVES ONLY IN PART", why.clone()),
-        _ if seen.all_down() => ("SERVES NOWHERE", format!("{} has no ready pod", seen.down.first()?)),
+        Some(("False", why)) => ("IS PARTLY DOWN", why.clone()),
+        _ if seen.all_down() => ("IS DOWN", format!("{} has no ready pod", seen.down.first()?)),
         Some(("True", _)) => return None,
-        Some((_, why)) => ("MAY SERVE NOWHERE", why.clone()),
+        Some((_, why)) => ("MAY BE DOWN", why.clone()),
         // An older daemon reports only Ready.
         None => {
             return does_not_start(status)
-                .then(|| format!("THE PAYLOAD IS READY NOWHERE: {name} leads, and waits for it"));
+                .then(|| format!("THE PAYLOAD IS NOT READY: the leader, {name}, is still waiting for it"));
         }
     };
-    Some(format!("THE PAYLOAD {alarm}: {name} leads; {cause}"))
+    Some(format!("THE PAYLOAD {alarm} on the leader, {name}: {cause}"))
 }
 
 fn is_unapplied(status: &MultiClusterStatus) -> bool {

@@ -1,9 +1,9 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# What is listed here runs in every cluster. What is in payload.yaml runs only where the lead is.
+# Resources listed here are applied in every cluster. Those in payload.yaml run only on the leader.
 resources:
   - multicluster.yaml
-# These copy payload.yaml into the MultiCluster, so that Flux waits for the daemon's verdict on each edit.
+# These copy payload.yaml into the MultiCluster, so that Flux waits for the daemon to validate each change.
 configMapGenerator:
   - name: payload
     files: [text=payload.yaml]

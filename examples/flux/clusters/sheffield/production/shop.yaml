@@ -12,7 +12,7 @@ spec:
   components:
     - ../../base/keep-data
   prune: true
-  # Members that leave with the tenant may need its rights and Secrets to stop their payloads.
+  # Members that are removed with the tenant may still need its RBAC permissions and Secrets to stop their payloads.
   deletionPolicy: Orphan
   postBuild:
     substitute:

@@ -27,6 +27,6 @@ spec:
       APP: web
       DATABASE_URL: postgres://db.newyork.example.com/shop
   patches:
-    # This member founds the fleet. Never copy this to another: two founders can both run the payload.
+    # This member bootstraps the fleet. Never copy this patch to another member, or both may run the payload.
     - target: {kind: MultiCluster}
       patch: '[{"op": "add", "path": "/spec/ready", "value": true}]'
