@@ -92,7 +92,8 @@ const PLUGIN: &str = "kubectl-vip_multicluster";
 /// happened and what to do next.
 pub async fn dispatch(command: Command) -> Result<Dispatched, Stop> {
     let hints = command.hints();
-    carry_out(command).await.map_err(|stop| Stop::new(stop.exit, hints.complete(&stop.message)))
+    // On the heap: it is as large as the largest command, and would be copied through every caller's stack.
+    Box::pin(carry_out(command)).await.map_err(|stop| Stop::new(stop.exit, hints.complete(&stop.message)))
 }
 
 async fn carry_out(command: Command) -> Result<Dispatched, Stop> {

@@ -9,7 +9,8 @@ use serde_json::json;
 use crate::estate::{Estate, NEWYORK, SHEFFIELD, assert_says};
 
 /// Commands that take a kubeconfig but select no existing fleet: they act on whole clusters, or create a fleet.
-const WITHOUT_SELECTION: [&str; 7] = ["run", "install", "uninstall", "migrate", "connect", "protect", "pki renew"];
+const WITHOUT_SELECTION: [&str; 7] =
+    ["run", "install", "uninstall", "migrate", "connect", "protect", "pki renew"];
 
 fn walk<'a>(command: &'a Command, path: &str, found: &mut Vec<(String, &'a Command)>) {
     for sub in command.get_subcommands() {
