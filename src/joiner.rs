@@ -30,7 +30,7 @@ impl Joiner for TransportJoiner {
         let (node, told, task) = flagship_node::spawn(start.machine, links, signer, events, start.store);
         let ended = tokio::spawn(async move {
             if let Err(error) = task.await {
-                tracing::error!(%error, "the node ended badly");
+                tracing::error!(%error, "the election and membership task crashed");
             }
             detach.close(CloseCode::ShuttingDown).await;
         });
@@ -42,12 +42,14 @@ impl Joiner for TransportJoiner {
         if address.is_some_and(|address| !address.is_unspecified()) {
             // One address is on one host: the replica that acts needs it, now or when its settings change.
             return Err(JoinError::Listen(
-                "spec.address: a replica that waits leaves it to the one that acts".into(),
+                "spec.address: a standby replica does not listen on a fixed address, because the active \
+                 replica needs it"
+                    .into(),
             ));
         }
         let waiting = self.transport.wait(callsign.clone(), member.clone(), Listen { address, port }).await;
         let waiting = waiting.map_err(|error| join_error(&error))?;
-        tracing::info!(%callsign, %member, local = %waiting.local(), "answering for the replica that acts");
+        tracing::info!(%callsign, %member, local = %waiting.local(), "listening as a standby replica; peers are told to retry until they reach the active one");
         Ok(Waiting::new(waiting))
     }
 
@@ -63,7 +65,8 @@ fn listen_address(listen: Option<&PeerAddress>) -> Result<Option<IpAddr>, JoinEr
         address.host().parse().map_err(|_| {
             let host = address.host();
             JoinError::Listen(format!(
-                "spec.address: {host:?} is not an IP address of this host; leave it empty to listen on all"
+                "spec.address: {host:?} is not an IP address of this host; leave it empty to listen on \
+                 all addresses"
             ))
         })
     };

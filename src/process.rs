@@ -40,10 +40,10 @@ async fn watch_signals([mut terminate, mut interrupt]: [Signal; 2], stop: Cancel
         }
     };
     let name = next().await;
-    info!(signal = name, "ending in order; the same signal again ends at once");
+    info!(signal = name, "shutting down gracefully; send the signal again to exit immediately");
     stop.cancel();
     let name = next().await;
-    tracing::warn!(signal = name, "ending at once");
+    tracing::warn!(signal = name, "received a second signal; exiting immediately");
     std::process::exit(130);
 }
 

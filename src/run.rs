@@ -34,12 +34,12 @@ pub(crate) async fn run(args: RunArgs, flags: ProcessFlags) -> Result<()> {
     let serving = CancellationToken::new();
     let servers = tokio::spawn(bound.serve(serving.clone()));
     let certificates = tokio::spawn(process::show_certificates(telemetry, transport));
-    info!(version = env!("CARGO_PKG_VERSION"), "flagship runs");
+    info!(version = env!("CARGO_PKG_VERSION"), "flagship daemon started");
     controller.run(stop).await;
     certificates.abort();
     serving.cancel();
-    servers.await.context("the HTTP servers")?;
-    info!("flagship has ended in order");
+    servers.await.context("the metrics and health probe servers failed")?;
+    info!("flagship shut down cleanly");
     Ok(())
 }
 
@@ -48,7 +48,8 @@ fn client(args: &RunArgs) -> Result<Client> {
         Some(path) => {
             let unusable = |error: &dyn std::fmt::Display| {
                 anyhow!(
-                    "--kubeconfig {}: {error}; give the file of the cluster to serve",
+                    "--kubeconfig {}: {error}; pass the kubeconfig of the cluster that this daemon \
+                     should manage",
                     flagship_k8s_client::shown_path(path)
                 )
             };
@@ -63,10 +64,11 @@ fn client(args: &RunArgs) -> Result<Client> {
 /// What to say where there is neither a kubeconfig nor a service account.
 fn no_cluster(error: &dyn std::error::Error) -> String {
     format!(
-        "no cluster to serve. Neither --kubeconfig nor FLAGSHIP_KUBECONFIG is set, and the service account of a pod, \
-         in /var/run/secrets/kubernetes.io/serviceaccount, cannot be used ({error}). A daemon reads neither KUBECONFIG \
-         nor ~/.kube/config unless it is told to. Outside of a cluster: flagship run --kubeconfig ~/.kube/config, with \
-         its current-context set to the cluster to serve; in a pod: set automountServiceAccountToken: true"
+        "no cluster configured: neither --kubeconfig nor FLAGSHIP_KUBECONFIG is set, and the pod's \
+         ServiceAccount credentials in /var/run/secrets/kubernetes.io/serviceaccount cannot be used \
+         ({error}). The daemon does not read KUBECONFIG or ~/.kube/config by default. Outside a cluster: \
+         flagship run --kubeconfig ~/.kube/config, with current-context set to the cluster to manage; in \
+         a pod: set automountServiceAccountToken: true"
     )
 }
 

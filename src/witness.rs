@@ -48,14 +48,14 @@ pub(crate) async fn run(
     let serving = CancellationToken::new();
     let servers = tokio::spawn(bound.serve(serving.clone()));
     let certificates = tokio::spawn(process::show_certificates(telemetry, transport));
-    info!(version = env!("CARGO_PKG_VERSION"), state_dir = %args.state_dir.display(), "flagship is a witness");
+    info!(version = env!("CARGO_PKG_VERSION"), state_dir = %args.state_dir.display(), "flagship witness started");
     let ended = witness.run(Arc::new(joiner), stop).await;
     certificates.abort();
     reception.inspect(JoinHandle::abort);
     serving.cancel();
-    servers.await.context("the HTTP servers")?;
+    servers.await.context("the metrics and health probe servers failed")?;
     ended?;
-    info!("flagship has ended in order");
+    info!("flagship shut down cleanly");
     Ok(())
 }
 
@@ -68,12 +68,12 @@ async fn receive(transport: Transport, name: MemberName, listen: Listen, intake:
             Err(error) if error.to_string() == logged => {}
             Err(error) => {
                 logged = error.to_string();
-                error!("cannot take fleets yet: {logged}; retrying");
+                error!("cannot accept fleets yet: {logged}; retrying");
             }
         }
         tokio::time::sleep(RELOAD_INTERVAL).await;
     };
-    info!(%name, local = %reception.local(), "taking fleets from trusted clusters");
+    info!(%name, local = %reception.local(), "accepting fleets from trusted clusters");
     std::future::pending::<()>().await;
 }
 
@@ -140,7 +140,7 @@ impl Joiner for Links {
         let shown = self.telemetry.fleets().add(node.clone());
         let ended = tokio::spawn(async move {
             if let Err(error) = task.await {
-                tracing::error!(%error, "the node ended badly");
+                tracing::error!(%error, "the election and membership task crashed");
             }
             detach.close(CloseCode::ShuttingDown).await;
         });

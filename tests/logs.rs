@@ -50,7 +50,7 @@ async fn says_once(code: u16, body: &str, words: &str) {
 async fn a_daemon_without_rights_says_so_once() {
     let refusal =
         json!({"kind": "Status", "status": "Failure", "code": 403, "reason": "Forbidden", "message": "no"});
-    says_once(403, &refusal.to_string(), "may not watch MultiClusters").await;
+    says_once(403, &refusal.to_string(), "missing RBAC permission to watch MultiClusters").await;
 }
 
 #[tokio::test]

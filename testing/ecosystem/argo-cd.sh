@@ -71,7 +71,7 @@ says '^resume switchover switchover-to$' offered newyork
 act newyork resume
 is sheffield Healthy
 act sheffield pause
-shows sheffield 'Healthy .pause refused .*newyork leads'
+shows sheffield 'Healthy .pause refused .*send the command to newyork'
 
 step "actions move the lead there and back"
 use_kept newyork

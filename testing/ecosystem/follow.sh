@@ -53,7 +53,7 @@ for cluster in sheffield newyork; do
   stop $cluster-flagship
   : >logs/$cluster-flagship
   start_daemon $cluster
-  eventually grep 'Service web leads to' logs/$cluster-flagship
+  eventually grep 'Service web routes to' logs/$cluster-flagship
 done
 same "$(versions newyork && versions sheffield)" "$before"
 

@@ -93,7 +93,7 @@ pub(crate) async fn a_second_application_cannot_replace_the_first(client: &kube:
         json!({"callsign": null, "payload": "d"}),
     ] {
         let refused = edit(second).await.unwrap_err().to_string();
-        assert!(refused.contains("Give a second application another name"), "{refused}");
+        assert!(refused.contains("Give a second application its own name"), "{refused}");
     }
     edit(json!({"callsign": "store", "rank": 7})).await.expect("the same application in another fleet");
     edit(json!({"payload": "d"})).await.expect("one change after the other");

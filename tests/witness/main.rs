@@ -83,7 +83,7 @@ async fn a_witness_joins_is_killed_comes_back_and_ends_in_order() {
     }
     let (status, log) = witness.ended().await;
     assert!(status.success(), "{status}\n{log}");
-    assert!(log.contains("flagship has ended in order"), "{log}");
+    assert!(log.contains("flagship shut down cleanly"), "{log}");
     assert!(log.contains("newyork joined the fleet"), "{log}");
 }
 

@@ -9,41 +9,41 @@ use serde::{Deserialize, Serialize};
 use crate::settings::FieldError;
 use crate::status::exact_duration;
 
-/// The fleet configuration stored here. The highest version in the fleet is in force.
+/// The fleet configuration saved by this member. The highest version in the fleet is in effect.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigurationStatus {
-    /// Its version.
+    /// The configuration's version.
     pub version: i64,
     /// Availability or Quorum.
     pub mode: String,
-    /// Mode Quorum: whose majority grants the lead.
+    /// Quorum mode only: the members whose majority elects the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub voters: Vec<String>,
-    /// Mode Quorum: for how long a voter promises the lead.
+    /// Quorum mode only: how long the leader lease lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_duration: Option<String>,
-    /// Mode Quorum: how long a leader's cluster may take to stop the payload once the lease is lost.
+    /// Quorum mode only: how long a cluster may take to stop the payload after losing the leader lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_grace: Option<String>,
-    /// An operator stopped everything that moves the lead by itself.
+    /// Set while an administrator has paused automatic failover and failback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<PauseStatus>,
     /// Automatic or Manual.
     pub failback: String,
-    /// How long a better member must have been healthy before it takes the lead back.
+    /// How long a higher-ranked member must be healthy before it takes leadership back.
     pub failback_delay: String,
-    /// How long a leader whose daemon ended may take to restart.
+    /// How long to wait for the leader's daemon to restart before failing over.
     pub restart_grace: String,
 }
 
-/// An operator stopped everything that moves the lead by itself.
+/// An administrator has paused automatic failover and failback.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PauseStatus {
-    /// Since when, in milliseconds since 1970.
+    /// When the pause began, in milliseconds since the Unix epoch.
     pub since_ms: i64,
-    /// Why.
+    /// The reason that the administrator gave.
     #[serde(default)]
     pub reason: String,
 }
@@ -83,7 +83,7 @@ impl ConfigurationStatus {
             "Availability" => flagship_types::Mode::Availability,
             "Quorum" => flagship_types::Mode::Quorum,
             other => {
-                let message = format!("{other:?} is no mode: Availability or Quorum is expected");
+                let message = format!("{other:?} is not a valid mode: must be Availability or Quorum");
                 return Err(FieldError::new(format!("{path}.mode"), message));
             }
         };
@@ -91,7 +91,7 @@ impl ConfigurationStatus {
             "Automatic" => flagship_types::Failback::Automatic,
             "Manual" => flagship_types::Failback::Manual,
             other => {
-                let message = format!("{other:?} is unknown: Automatic or Manual is expected");
+                let message = format!("{other:?} is not valid: must be Automatic or Manual");
                 return Err(FieldError::new(format!("{path}.failback"), message));
             }
         };
@@ -122,10 +122,7 @@ impl ConfigurationStatus {
         voters.sort();
         voters.dedup();
         if given > most || (voters.is_empty() && mode == flagship_types::Mode::Quorum) {
-            return Err(FieldError::new(
-                path,
-                format!("has {given} names: in mode Quorum 1 to {most} are expected"),
-            ));
+            return Err(FieldError::new(path, format!("has {given} names: Quorum mode needs 1 to {most}")));
         }
         Ok(voters)
     }
@@ -140,8 +137,7 @@ impl PauseStatus {
 }
 
 fn whole(path: String, number: i64) -> Result<u64, FieldError> {
-    u64::try_from(number)
-        .map_err(|_| FieldError::new(path, format!("is {number}: a number from 0 is expected")))
+    u64::try_from(number).map_err(|_| FieldError::new(path, format!("is {number}: must not be negative")))
 }
 
 fn lasting(path: String, text: &str) -> Result<Duration, FieldError> {
@@ -149,7 +145,7 @@ fn lasting(path: String, text: &str) -> Result<Duration, FieldError> {
         Ok(time) if time <= FleetConfig::LONGEST => Ok(time),
         Ok(_) => {
             let most = format_duration(FleetConfig::LONGEST);
-            Err(FieldError::new(path, format!("{text:?} is too long: at most {most} are expected")))
+            Err(FieldError::new(path, format!("{text:?} is too long: must be at most {most}")))
         }
         Err(error) => Err(FieldError::new(path, error)),
     }

@@ -16,9 +16,10 @@ const SAME_APPLICATION: &str = "!has(self.spec) || !has(oldSelf.spec) || !has(ol
     ((has(self.spec.payload) ? self.spec.payload : '') == (has(oldSelf.spec.payload) ? oldSelf.spec.payload : '') && \
     (has(self.spec.payloadFrom) ? has(oldSelf.spec.payloadFrom) && self.spec.payloadFrom == oldSelf.spec.payloadFrom : \
     !has(oldSelf.spec.payloadFrom)))";
-const ANOTHER_APPLICATION: &str = "spec.callsign and the payload cannot change together: that would replace the application \
-    that this MultiCluster serves. Give a second application another name or namespace. To replace this one, delete the \
-    object first, or make the two changes one after the other";
+const ANOTHER_APPLICATION: &str = "spec.callsign and the payload cannot be changed in the same update, \
+    because that would replace the application that this MultiCluster runs. Give a second application its \
+    own name or namespace. To replace this one, make the two changes separately, or delete the \
+    MultiCluster first";
 
 /// The CRD of MultiClusters.
 pub fn crd() -> CustomResourceDefinition {

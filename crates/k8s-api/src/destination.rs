@@ -31,8 +31,8 @@ impl MultiClusterSpec {
         if destination.kube_config.is_some() {
             let mut refuse = |with: &str| {
                 let message = format!(
-                    "cannot be used with {with}, which holds in the daemon's own cluster only: remove one of them, or run a \
-                     daemon in the other cluster"
+                    "cannot be used with {with}, which works only in the daemon's own cluster: remove \
+                     one of them, or run a daemon in the remote cluster"
                 );
                 wrong.push(FieldError::new("spec.apply.kubeConfig", message));
             };
@@ -46,8 +46,8 @@ impl MultiClusterSpec {
         if destination.service_account.is_some() && self.election.fencing == Some(Fencing::AdmissionPolicy) {
             wrong.push(FieldError::new(
                 "spec.apply.serviceAccountName",
-                "cannot be used with spec.election.fencing: AdmissionPolicy, which judges the daemon's own writes only: \
-                 remove one of them",
+                "cannot be used with spec.election.fencing: AdmissionPolicy, which covers only writes by \
+                 the daemon's own ServiceAccount: remove one of them",
             ));
         }
         destination

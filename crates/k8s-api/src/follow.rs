@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::spec::DNS_LABEL;
 
-/// A Service that leads to the payload, in whichever cluster that runs.
+/// A Service that routes to the payload in whichever cluster it runs.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Follow {
-    /// The Service that clients use. You create it in the object's namespace, without a selector and outside of the
-    /// payload; the daemon writes its EndpointSlices.
+    /// The Service that clients use. Create it in the MultiCluster's namespace, without a selector and
+    /// outside the payload; the daemon manages its EndpointSlices.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub service: String,
-    /// The Service that selects the payload's pods. Its endpoints are used while this member leads. Without it, this
-    /// member's own address is used, like any other leader's.
+    /// The Service that selects the payload's pods. Its endpoints are used while this member is the leader.
+    /// If unset, this member's own address is used, as for any other leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub local: Option<String>,
-    /// For each member that may lead, the IP address or DNS name at which other clusters reach its payload. The ports
-    /// are the Service's targetPorts. If empty, the address at which the leader's daemon is reached.
+    /// For each member that can lead, the IP address or DNS name at which other clusters reach its payload,
+    /// on the Service's targetPorts. Defaults to the address of the leader's daemon.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<String, String>,
 }

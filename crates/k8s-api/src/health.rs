@@ -13,46 +13,46 @@ pub const MAX_GATES: usize = 16;
 /// Longer than Kubernetes takes to move pods off a node that is lost: some 45 s to notice, and 300 s that pods tolerate it.
 const DEFAULT_PROMOTE_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// When a member is well enough to lead.
+/// Health requirements for a member to lead.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthSpec {
-    /// Objects of this cluster that have to be there and ready before this member is given the lead of a healthy one:
-    /// what the payload needs and does not bring, as an ingress controller or a database.
+    /// Objects in this cluster that must exist and be ready before this member takes over from a healthy
+    /// leader. List the payload's external dependencies, such as an ingress controller or a database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub gates: Vec<GateRef>,
-    /// How long the payload may fail to serve here, after this member took the lead or later, before the lead goes to a
-    /// healthy standby. Default 10m; 0s: it stays for ever.
+    /// How long the payload may be unavailable in this cluster, at startup or later, before it fails over to
+    /// a healthy standby. Default 10m; 0s disables this failover.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) == duration('0s') || (duration(self) >= duration('1s') && duration(self) <= duration('24h'))").message("0s, or from 1s to 24h"))]
+    #[x_kube(validation = Rule::new("duration(self) == duration('0s') || (duration(self) >= duration('1s') && duration(self) <= duration('24h'))").message("must be 0s, or between 1s and 24h"))]
     pub promote_timeout: Option<String>,
-    /// Has this cluster's nodes pull the payload's images while another member leads, so that a failover does not wait for
-    /// a registry.
+    /// Whether to pre-pull the payload's images on this cluster's nodes while it is a standby, so that a
+    /// failover does not wait for a registry.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub warm: bool,
 }
 
-/// An object that has to be there and ready.
+/// An object that must exist and be ready.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GateRef {
-    /// As in a manifest: `v1`, `apps/v1`.
+    /// The object's apiVersion, such as `v1` or `apps/v1`.
     #[schemars(
         length(min = 1, max = 317),
         regex(pattern = r"^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?v[a-z0-9]+$")
     )]
     pub api_version: String,
-    /// As in a manifest: `Deployment`.
+    /// The object's kind, such as `Deployment`.
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z][A-Za-z0-9]*$"))]
     pub kind: String,
-    /// Its name.
+    /// The object's name.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its namespace. If empty, the object's own; another one, and a kind that has no namespaces, needs
-    /// --allow-cross-namespace.
+    /// The object's namespace. Defaults to the MultiCluster's. Another namespace, or a cluster-scoped kind,
+    /// needs --allow-cross-namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), regex(pattern = OPTIONAL_DNS_LABEL))]
     pub namespace: Option<String>,
@@ -89,7 +89,7 @@ pub struct GateKey {
 impl HealthSpec {
     pub(crate) fn settings(&self, wrong: &mut Vec<FieldError>) -> HealthSettings {
         if self.gates.len() > MAX_GATES {
-            let message = format!("has {} entries, at most {MAX_GATES} are possible", self.gates.len());
+            let message = format!("has {} entries: at most {MAX_GATES} are allowed", self.gates.len());
             wrong.push(FieldError::new("spec.health.gates", message));
         }
         let gates = self.gates.iter().enumerate().filter_map(|(at, gate)| gate.key(at, wrong)).collect();
@@ -116,7 +116,7 @@ impl GateRef {
             if text.is_empty() || text.contains(['/', '%', '?', '#']) || text.chars().any(char::is_whitespace)
             {
                 let message =
-                    format!("{text:?} cannot be used: write apiVersion, kind and name as in a manifest");
+                    format!("{text:?} is not valid: write apiVersion, kind and name as in a manifest");
                 wrong.push(FieldError::new(format!("{path}.{field}"), message));
                 return None;
             }

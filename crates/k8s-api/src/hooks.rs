@@ -16,62 +16,63 @@ const MAX_RETRIES: i64 = 10;
 const MAX_URL_BYTES: usize = 2048;
 const MAX_CA_BYTES: usize = 32_768;
 
-/// HTTP endpoints that are called when the lead comes to this member and when it goes. Each gets a POST with a JSON
-/// body, signed if there is a secretRef; any answer but 2xx is a failure.
+/// HTTP endpoints that are called when this member becomes the leader or steps down. Each receives a POST
+/// with a JSON body, signed if secretRef is set. Any response other than 2xx is a failure.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HooksSpec {
-    /// Called after this member was elected and before the first object of the payload is written: the place for a
-    /// fence. With the failurePolicy Fail nothing is written until it succeeds.
+    /// Called after this member is elected and before it applies any of the payload. Use it to fence the
+    /// previous leader. With failurePolicy Fail, nothing is applied until it succeeds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub before_promote: Option<HookSpec>,
     /// Called once the payload is applied and ready.
     #[serde(default, skip_serializing_if = "is_default")]
     pub after_promote: Option<HookSpec>,
-    /// Called before the first object of the payload is deleted. With the failurePolicy Fail a planned move of the lead
-    /// does not happen if it fails; a leader that has to stop stops in any case.
+    /// Called before any of the payload is deleted. With failurePolicy Fail, a failure cancels a planned
+    /// handover; a leader that must stop does so regardless.
     #[serde(default, skip_serializing_if = "is_default")]
     pub before_demote: Option<HookSpec>,
-    /// Called once the payload is gone from here.
+    /// Called once the payload has been deleted from this cluster.
     #[serde(default, skip_serializing_if = "is_default")]
     pub after_demote: Option<HookSpec>,
 }
 
-/// One HTTP endpoint.
+/// An HTTP endpoint.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HookSpec {
-    /// Where to POST: http:// or https://, without a user name. Redirects are not followed.
+    /// The URL to POST to: http:// or https://, without a user name. Redirects are not followed.
     #[schemars(length(min = 8, max = 2048), regex(pattern = r"^https?://[^\s/@?#]+([/?][^\s#]*)?$"))]
     pub url: String,
-    /// How long one attempt may take. Default 10s.
+    /// The timeout of each attempt. Default 10s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) >= duration('100ms') && duration(self) <= duration('1m')").message("from 100ms to 1m"))]
+    #[x_kube(validation = Rule::new("duration(self) >= duration('100ms') && duration(self) <= duration('1m')").message("must be between 100ms and 1m"))]
     pub timeout: Option<String>,
-    /// How often a failed attempt is repeated, after 0.5 s, 1 s, 2 s and so on up to 5 s. Default 3.
+    /// How many times to retry a failed attempt. The backoff starts at 0.5 s and doubles up to 5 s. Default
+    /// 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 10))]
     pub retries: Option<i64>,
-    /// What follows when all attempts failed. Default Fail.
+    /// What to do when all attempts have failed. Default Fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<FailurePolicy>,
-    /// The key that signs the body, in a Secret of this namespace.
+    /// The key of a Secret in this namespace that is used to sign the request body.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<KeyRef>,
-    /// The certificates that the server's has to be signed by, in PEM. If empty, those that the system trusts.
+    /// PEM-encoded CA certificates for verifying the server. Defaults to the system's trusted CAs.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32_768))]
     pub ca_bundle: Option<String>,
 }
 
-/// What follows when a hook failed.
+/// What to do when a hook fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum FailurePolicy {
-    /// beforePromote: nothing is written and it is tried again. beforeDemote: a planned move does not happen. The other
-    /// two are tried again.
+    /// beforePromote is retried, and nothing is applied meanwhile. beforeDemote cancels a planned handover.
+    /// The other two hooks are retried.
     Fail,
-    /// It is told, and things go on.
+    /// The failure is reported, and the daemon continues.
     Ignore,
 }
 
@@ -176,19 +177,19 @@ impl HookSpec {
         }
         let retries = self.retries.unwrap_or(i64::from(DEFAULT_RETRIES));
         if !(0..=MAX_RETRIES).contains(&retries) {
-            refuse("retries", format!("{retries} is not from 0 to {MAX_RETRIES}"));
+            refuse("retries", format!("{retries} is out of range: must be between 0 and {MAX_RETRIES}"));
         }
         if let Some(secret) = &self.secret_ref
             && (secret.name.is_empty() || secret.key.is_empty())
         {
-            refuse("secretRef", "needs the name of a Secret and a key in it".into());
+            refuse("secretRef", "must have both a Secret name and a key".into());
         }
         let ca_bundle = self.ca_bundle.clone().filter(|pem| !pem.trim().is_empty());
         if ca_bundle
             .as_ref()
             .is_some_and(|pem| pem.len() > MAX_CA_BYTES || !pem.contains("-----BEGIN CERTIFICATE-----"))
         {
-            refuse("caBundle", format!("is no PEM certificate, or has over {MAX_CA_BYTES} bytes"));
+            refuse("caBundle", format!("must be a PEM certificate of at most {MAX_CA_BYTES} bytes"));
         }
         let range = Duration::from_millis(100)..=Duration::from_secs(60);
         Hook {
@@ -205,18 +206,18 @@ impl HookSpec {
 /// Says what is wrong, never the address itself: it may hold a token.
 fn check_url(url: &str) -> Result<(), &'static str> {
     let uri: http::Uri =
-        url.parse().map_err(|_| "is no URL: write http:// or https://, a host and a path")?;
+        url.parse().map_err(|_| "is not a valid URL: use http:// or https://, a host and a path")?;
     if !matches!(uri.scheme_str(), Some("http" | "https")) {
         return Err("must begin with http:// or https://");
     }
     if uri.host().is_none_or(str::is_empty) {
-        return Err("names no host");
+        return Err("must include a host");
     }
     if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-        return Err("holds a user name: sign with secretRef instead");
+        return Err("must not contain a user name: authenticate with secretRef instead");
     }
     if url.len() > MAX_URL_BYTES || url.contains('#') {
-        return Err("is too long, or has a #");
+        return Err("is too long, or contains a fragment (#)");
     }
     Ok(())
 }

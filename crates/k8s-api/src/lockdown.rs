@@ -53,7 +53,8 @@ impl FromStr for HookUrlPattern {
                 && !text.contains(['?', '#'])
         };
         Url::parse(text).filter(is_valid).map(|url| Self(Some(url))).ok_or(
-            "expected none, or http[s]://HOST[:PORT][/PATH] without user name or query; only the host may begin with *.",
+            "expected \"none\", or http[s]://HOST[:PORT][/PATH] without a user name or query; a wildcard \
+             (*.) is allowed only at the start of the host",
         )
     }
 }

@@ -104,14 +104,15 @@ pub struct Command {
 pub enum CommandError {
     /// Not the expected JSON.
     #[error(
-        "annotation is not {{\"member\": \"NAME\", \"reason\": \"WHY\"}}: {0}; set it with `flagship fleet`"
+        "the value is not {{\"member\": \"NAME\", \"reason\": \"WHY\"}}: {0}; set it with `flagship \
+         fleet`"
     )]
     Json(#[from] serde_json::Error),
     /// The member's name is no name.
-    #[error("annotation names no member: {0}; set it with `flagship fleet`")]
+    #[error("the value has an invalid member name: {0}; set it with `flagship fleet`")]
     Member(#[from] flagship_types::NameError),
     /// Longer than anything `flagship fleet` writes.
-    #[error("annotation has {0} bytes: at most {max} are read", max = Command::MAX_BYTES)]
+    #[error("the value has {0} bytes: at most {max} are allowed", max = Command::MAX_BYTES)]
     TooLong(usize),
 }
 

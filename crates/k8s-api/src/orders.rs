@@ -106,16 +106,16 @@ impl From<MemberNameText> for String {
 #[derive(Debug, thiserror::Error)]
 pub enum OrderError {
     /// Not the expected JSON.
-    #[error("annotation is not an order: {0}; give it with `flagship {1}`")]
+    #[error("the value is not a valid command: {0}; set it with `flagship {1}`")]
     Json(serde_json::Error, &'static str),
     /// Longer than anything flagship writes.
-    #[error("annotation has {0} bytes: at most {max} are read", max = OperatorOrder::MAX_BYTES)]
+    #[error("the value has {0} bytes: at most {max} are allowed", max = OperatorOrder::MAX_BYTES)]
     TooLong(usize),
     /// More names than a fleet has members that may lead.
-    #[error("annotation names {0} stopped members: at most {MAX_STOPPED} are read")]
+    #[error("the value lists {0} stopped members: at most {MAX_STOPPED} are allowed")]
     TooMany(usize),
     /// The term is missing.
-    #[error("annotation has no aboveTerm: give it with `flagship fleet force-lead --above-term N`")]
+    #[error("the value has no aboveTerm: set it with `flagship fleet force-lead --above-term N`")]
     NoTerm,
 }
 
@@ -156,22 +156,22 @@ pub fn verb(key: &str) -> &'static str {
     OrderKind::of(key).unwrap_or(OrderKind::ForceLead).verb()
 }
 
-/// The answer to an operator's order.
+/// The result of an administrator's command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OrderAnswer {
-    /// What the order had as its id.
+    /// The command's ID.
     pub id: String,
-    /// pause, resume, switchover or fleet force-lead.
+    /// The command: pause, resume, switchover or fleet force-lead.
     pub verb: String,
-    /// Whether it is carried out. If not, nothing was changed.
+    /// Whether the command was accepted. If not, nothing was changed.
     pub accepted: bool,
-    /// A sentence: what follows, or what speaks against it.
+    /// What happens next, or why the command was rejected.
     pub message: String,
-    /// A switchover: to whom. Absent if it was refused.
+    /// The target member of a switchover. Absent if it was rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
-    /// When.
+    /// When the command was answered.
     pub time: Time,
 }
 

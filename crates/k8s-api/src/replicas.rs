@@ -53,10 +53,12 @@ pub(crate) fn check(lease: Duration, stop_grace: Duration) -> Result<(), FieldEr
             .map(|time| exact_duration(rounded_up(time)));
     let [lease, stop_grace] = [lease, stop_grace].map(exact_duration);
     let message = format!(
-        "with {lease} and spec.election.stopGrace {stop_grace} a second replica cannot stop the payload in time when the \
-         first one dies: {take_over} to take the replica lease over + {notice} to notice ({SELF_STOP_PERCENT} % of \
-         leaseDuration) + {pods} for the pods to end (stopGrace - {}) = {needed}, and another cluster starts after \
-         {allowed} (leaseDuration + {SUCCESSOR_WAIT_PERCENT} % of stopGrace): raise leaseDuration to {longer_lease} or stopGrace to {longer_grace}",
+        "{lease} is too short with spec.election.stopGrace {stop_grace}: if the active daemon replica \
+         crashes, the second replica cannot stop the payload before another cluster starts it. It needs \
+         {take_over} to take over + {notice} to detect the lost lease ({SELF_STOP_PERCENT} % of \
+         leaseDuration) + {pods} for the pods to terminate (stopGrace - {}) = {needed}, but another \
+         cluster starts after {allowed} (leaseDuration + {SUCCESSOR_WAIT_PERCENT} % of stopGrace): raise \
+         leaseDuration to {longer_lease} or stopGrace to {longer_grace}",
         exact_duration(STOP_MARGIN)
     );
     Err(FieldError::new("spec.election.leaseDuration", message))
@@ -93,9 +95,10 @@ mod tests {
         assert_eq!(error.path, "spec.election.leaseDuration");
         assert_eq!(
             error.message,
-            "with 1s and spec.election.stopGrace 3s a second replica cannot stop the payload in time when the first one \
-             dies: 2500ms to take the replica lease over + 800ms to notice (80 % of leaseDuration) + 1s for the pods to end \
-             (stopGrace - 2s) = 4300ms, and another cluster starts after 4150ms (leaseDuration + 105 % of stopGrace): raise \
+            "1s is too short with spec.election.stopGrace 3s: if the active daemon replica crashes, the second \
+             replica cannot stop the payload before another cluster starts it. It needs 2500ms to take over + \
+             800ms to detect the lost lease (80 % of leaseDuration) + 1s for the pods to terminate (stopGrace - 2s) \
+             = 4300ms, but another cluster starts after 4150ms (leaseDuration + 105 % of stopGrace): raise \
              leaseDuration to 1750ms or stopGrace to 6s"
         );
         assert_eq!(checked(1_750, 3_000), Ok(()));

@@ -8,19 +8,19 @@ use serde::{Deserialize, Serialize};
 /// a percentage of the desired ones. Default 1; 0 exempts it.
 pub const MIN_AVAILABLE_ANNOTATION: &str = "kube-vip.io/min-available";
 
-/// What has served under the current lead.
+/// The payload's availability since this member became the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServingStatus {
-    /// Applying: the payload was never applied in full under this lead. Starting: it has not served steadily yet. Settled:
-    /// it has.
+    /// Applying: this leader has not applied the whole payload yet. Starting: the payload has not been
+    /// steadily available yet. Settled: it has.
     #[serde(default)]
     pub phase: String,
-    /// When the lead moves unless the payload serves again. Absent if no move is pending.
+    /// When the payload fails over unless it becomes available again. Absent if no failover is pending.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub move_at: Option<Time>,
-    /// The member that handed the lead over because this revision did not serve there. Cleared by an edit, or once the
-    /// payload serves steadily.
+    /// The member that handed over leadership because this revision did not become available there. Cleared
+    /// by an edit, or once the payload is steadily available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_in: Option<String>,
     /// The long-running workloads and custom resources, at most 1,000.
@@ -29,7 +29,7 @@ pub struct ServingStatus {
     pub workloads: Vec<WorkloadStatus>,
 }
 
-/// Whether a workload has served since its last edit.
+/// Whether a workload has been available since its last edit.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadStatus {
@@ -38,7 +38,8 @@ pub struct WorkloadStatus {
     /// A hash that changes with each edit.
     #[serde(default)]
     pub revision: String,
-    /// Edited: it has not served since its last edit. Unproven: it has, but briefly or with old pods only. New: it is not
-    /// known to have served anywhere. Proven: it has served, here or under an earlier leader.
+    /// Edited: not available since its last edit. Unproven: available only briefly, or only with old pods.
+    /// New: not known to have been available in any cluster. Proven: has been available, here or under an
+    /// earlier leader.
     pub state: String,
 }

@@ -144,8 +144,8 @@ impl Settings {
             lost => lost.to_string(),
         };
         Some(format!(
-            "spec.election.voters has {count} names: the fleet stands the loss of {lost} of them, no more than with {}. Add \
-             another vote, for example a witness (docs/witness.md)",
+            "spec.election.voters has {count} names: the fleet tolerates the loss of {lost} of them, no \
+             more than with {}. Add another voter, for example a witness (docs/witness.md)",
             count - 1
         ))
     }
@@ -251,7 +251,10 @@ impl MultiClusterSpec {
 
     fn checked_port(&self, wrong: &mut Vec<FieldError>) -> u16 {
         u16::try_from(self.port).ok().filter(|port| *port > 0).unwrap_or_else(|| {
-            wrong.push(FieldError::new("spec.port", format!("{} is not a port: 1 to 65535", self.port)));
+            wrong.push(FieldError::new(
+                "spec.port",
+                format!("{} is not a valid port: must be between 1 and 65535", self.port),
+            ));
             u16::try_from(DEFAULT_PORT).unwrap_or(1)
         })
     }
@@ -260,7 +263,7 @@ impl MultiClusterSpec {
         let given = self.service_address.as_deref().is_some_and(|address| !address.trim().is_empty());
         let reference = self.service_ref.as_ref().filter(|_| !given)?;
         if reference.name.is_empty() {
-            wrong.push(FieldError::new("spec.serviceRef.name", "is empty: write the name of a Service"));
+            wrong.push(FieldError::new("spec.serviceRef.name", "is empty: set it to the name of a Service"));
             return None;
         }
         let namespace = reference.namespace.clone().filter(|namespace| !namespace.is_empty());
@@ -322,14 +325,15 @@ impl MultiClusterSpec {
             if !given.is_empty() {
                 wrong.push(FieldError::new(
                     path,
-                    "is for mode Quorum only: remove it, or set spec.election.mode",
+                    "is only valid in Quorum mode: remove it, or set spec.election.mode to Quorum",
                 ));
             }
             return Vec::new();
         }
         if given.is_empty() || given.len() > FleetConfig::MAX_VOTERS {
             let most = FleetConfig::MAX_VOTERS;
-            let message = format!("has {} names: mode Quorum needs 1 to {most}, an odd number", given.len());
+            let message =
+                format!("has {} names: Quorum mode needs 1 to {most}, preferably an odd number", given.len());
             wrong.push(FieldError::new(path, message));
         }
         let mut voters: Vec<MemberName> = (given.iter().enumerate())
@@ -340,7 +344,7 @@ impl MultiClusterSpec {
             .collect();
         voters.sort();
         if voters.windows(2).any(|pair| pair[0] == pair[1]) {
-            wrong.push(FieldError::new(path, "has a name twice"));
+            wrong.push(FieldError::new(path, "contains a duplicate name"));
             voters.dedup();
         }
         voters
@@ -352,8 +356,8 @@ impl MultiClusterSpec {
         let stored = json_length(inline);
         if inline.len() > MAX_PAYLOAD_BYTES || stored > MAX_STORED_BYTES {
             let message = format!(
-                "has {} bytes and {stored} as the API server stores it, at most {MAX_PAYLOAD_BYTES} and {MAX_STORED_BYTES} are \
-                 possible: move parts of it to spec.payloadFrom",
+                "is too large: it has {} bytes, or {stored} when JSON-encoded, and the limits are \
+                 {MAX_PAYLOAD_BYTES} and {MAX_STORED_BYTES}: move parts of it to spec.payloadFrom",
                 inline.len()
             );
             wrong.push(FieldError::new("spec.payload", message));
@@ -366,7 +370,7 @@ impl MultiClusterSpec {
                 (Some(key), None) => (SourceKind::Secret, key, "secretKeyRef"),
                 (None, Some(key)) => (SourceKind::ConfigMap, key, "configMapKeyRef"),
                 _ => {
-                    let message = "give exactly one of secretKeyRef and configMapKeyRef";
+                    let message = "set exactly one of secretKeyRef and configMapKeyRef";
                     wrong.push(FieldError::new(path, message));
                     continue;
                 }
@@ -406,7 +410,10 @@ pub(crate) fn duration(
         Ok(_) => {
             let [least, most] =
                 [range.start(), range.end()].map(|edge| flagship_types::format_duration(*edge));
-            wrong.push(FieldError::new(path, format!("{text:?} is not from {least} to {most}")));
+            wrong.push(FieldError::new(
+                path,
+                format!("{text:?} is out of range: must be between {least} and {most}"),
+            ));
             default
         }
         Err(error) => {

@@ -21,8 +21,8 @@ const SAME_CLUSTER: &str = "(has(self.apply) && has(self.apply.kubeConfig) ? sel
 const FOLLOW_ELSEWHERE: &str = "!has(self.follow) || !has(self.apply) || !has(self.apply.kubeConfig) || \
     self.follow.all(f, has(f.addresses) && !has(f.local))";
 
-/// One member of a fleet: the cluster this object is in. All members with the same callsign elect one leader; the
-/// payload runs in the leader's cluster only.
+/// One cluster's membership in a fleet. All members with the same callsign elect a leader, and the leader
+/// runs the payload in its cluster.
 #[derive(CustomResource, KubeSchema, Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[kube(
     group = "kube-vip.io",
@@ -35,7 +35,7 @@ const FOLLOW_ELSEWHERE: &str = "!has(self.follow) || !has(self.apply) || !has(se
     status = "MultiClusterStatus",
     derive = "PartialEq",
     derive = "Default",
-    doc = "A member of a fleet of clusters, of which exactly one runs the payload.",
+    doc = "One cluster's membership in a fleet. The members elect a leader, which runs the payload, and fail over to another cluster when it is lost.",
     printcolumn(name = "Role", type_ = "string", json_path = ".status.role"),
     printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader"),
     printcolumn(name = "Term", type_ = "integer", json_path = ".status.term"),
@@ -59,87 +59,93 @@ const FOLLOW_ELSEWHERE: &str = "!has(self.follow) || !has(self.apply) || !has(se
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[x_kube(validation = Rule::new(SAME_CLUSTER).message(
-    "apply.kubeConfig cannot change: the payload would stay where it is. Delete the object, which deletes the payload, and \
-     create it anew"
+    "apply.kubeConfig is immutable, because the payload would be left running in the old cluster. To \
+     change it, delete and recreate the MultiCluster, which stops the payload there"
 ))]
 #[x_kube(validation = Rule::new(FOLLOW_ELSEWHERE).message(
-    "with apply.kubeConfig the payload runs in another cluster: give each entry of follow its addresses, and no local"
+    "with apply.kubeConfig the payload runs in a remote cluster, so each entry of follow must set \
+     addresses and must not set local"
 ))]
 #[serde(rename_all = "camelCase")]
 pub struct MultiClusterSpec {
-    /// The address the daemon listens on for this member: an IPv4 or IPv6 address or a DNS name. All addresses if empty.
+    /// The address that the daemon listens on for this member: an IP address of its host. If empty, it
+    /// listens on all addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 260))]
     pub address: Option<String>,
-    /// The port the daemon listens on, and the one it tells the other members.
+    /// The port that the daemon listens on and advertises to the other members.
     #[serde(default = "default_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: i64,
-    /// Where the other members reach this one: an IPv4 or IPv6 address or a DNS name, with or without a port. If
-    /// this and serviceRef are empty, only this member can dial.
+    /// The address at which other members reach this one: an IPv4 or IPv6 address or a DNS name, with an
+    /// optional port. If both this and serviceRef are empty, this member can only make outgoing connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 260))]
     pub service_address: Option<String>,
-    /// The Service of type LoadBalancer in front of the daemon, whose address the other members are told and which is
-    /// followed when that changes. If serviceAddress is given too, that one is used and this is not looked at.
+    /// The LoadBalancer Service in front of the daemon. Its address is advertised to the other members and
+    /// updated when it changes. Ignored if serviceAddress is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_ref: Option<ServiceRef>,
-    /// Members to join through: IPv4 or IPv6 addresses or DNS names, with or without a port. One that answers is enough.
+    /// Addresses of other members to join through: IPv4 or IPv6 addresses or DNS names, with an optional
+    /// port. One reachable address is enough.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 260)))]
     #[x_kube(
-        validation = Rule::new("self.all(a, size(a.trim()) > 0)").message("an address is empty: remove the entry, or write an IP address or DNS name"),
+        validation = Rule::new("self.all(a, size(a.trim()) > 0)").message("an address is empty: remove the entry, or set an IP address or DNS name"),
         merge_strategy = ListMerge::Atomic
     )]
     pub fleet: Vec<String>,
-    /// The name of the fleet. White space, control characters and / % ? # are not allowed, except in `./NAME` with a DNS
-    /// label: that is the fleet NAMESPACE/NAME, which this member joins with its cluster's identity and name.
+    /// The name of the fleet. It must not contain white space, control characters or / % ? #, except in the
+    /// form `./NAME`, where NAME is a DNS label. That form means the fleet NAMESPACE/NAME, which this member
+    /// joins with its cluster's identity and name.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 128),
         regex(pattern = r"^(\./[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?|[^\s\x00-\x1f\x7f/%?#]*)$")
     )]
     pub callsign: Option<String>,
-    /// Higher leads; the lexically smaller name breaks ties.
+    /// This member's priority in elections. The highest rank is preferred; on a tie, the name that sorts
+    /// first.
     #[serde(default)]
     pub rank: i64,
-    /// Whether this member may found the fleet alone. Any member may lead once it has joined.
+    /// Whether this member may bootstrap the fleet on its own. It does not affect who may lead once the fleet
+    /// exists.
     #[serde(default)]
     pub ready: bool,
-    /// Whether this member may lead. Default true. With false it hands the lead over, if it has it and another member
-    /// is fit, and takes none.
+    /// Whether this member is eligible to lead. Default true. If false, it does not take over, and as the
+    /// leader it hands over as soon as another member is healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub candidate: Option<bool>,
-    /// Whether this object is left alone. A payload that runs here stays as it is: it is neither applied nor corrected,
-    /// and rank, health and switchovers do not move the lead. A suspended standby takes no lead. What keeps two payloads
-    /// from running at once is done all the same: whoever was replaced deletes its payload.
+    /// Suspends reconciliation. A payload running in this cluster is neither updated nor corrected, and rank,
+    /// health and switchovers do not move it. A suspended standby does not become the leader. Split-brain
+    /// protection still applies: a leader that has been replaced deletes its payload.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspend: bool,
-    /// What the leader applies: one or more Kubernetes objects as YAML or JSON.
+    /// The Kubernetes objects that the leader applies, as YAML or JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1_048_576))]
     pub payload: Option<String>,
-    /// More payload, from keys of Secrets and ConfigMaps in the object's namespace.
+    /// Additional payload manifests, read from Secrets and ConfigMaps in this namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub payload_from: Vec<PayloadFrom>,
-    /// When the lead moves.
+    /// Election, failover and failback settings.
     #[serde(default, skip_serializing_if = "is_default")]
     pub election: ElectionSpec,
-    /// How the members watch each other.
+    /// Heartbeat and failure detection settings.
     #[serde(default, skip_serializing_if = "is_default")]
     pub membership: MembershipSpec,
     /// How the payload is applied.
     #[serde(default, skip_serializing_if = "is_default")]
     pub apply: ApplySpec,
-    /// When this member is well enough to lead.
+    /// Health requirements for this member to lead.
     #[serde(default, skip_serializing_if = "is_default")]
     pub health: HealthSpec,
-    /// Who is told, over HTTP, when the lead comes to this member and when it goes.
+    /// HTTP endpoints that are called when this member becomes the leader or steps down.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hooks: HooksSpec,
-    /// Services of this cluster that lead to the payload, wherever it runs.
+    /// Services in this cluster that route to the payload in whichever cluster it runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["service".into()]))]
@@ -161,7 +167,7 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("has(self.secretKeyRef) != has(self.configMapKeyRef)").message("give exactly one of secretKeyRef and configMapKeyRef")
+    validation = Rule::new("has(self.secretKeyRef) != has(self.configMapKeyRef)").message("set exactly one of secretKeyRef and configMapKeyRef")
 )]
 pub struct PayloadFrom {
     /// A key of a Secret.
@@ -187,110 +193,113 @@ pub struct KeyRef {
 pub(crate) const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 pub(crate) const OPTIONAL_DNS_LABEL: &str = "^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$";
 
-/// A Service of type LoadBalancer. Of its ports the one is taken whose targetPort is spec.port, else the one that is
-/// named fleet (itself or its targetPort), else the one that is spec.port, else the only one
-/// unless it names another number.
+/// A Service of type LoadBalancer. The port used is, in order of preference: the one whose targetPort is
+/// spec.port, the one whose name or targetPort is "fleet", the one whose port is spec.port, or the only port
+/// unless it targets a different number.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ServiceRef {
     /// The Service's name.
     #[schemars(length(min = 1, max = 63), regex(pattern = DNS_LABEL))]
     pub name: String,
-    /// The Service's namespace. If empty, the object's own. Only the address is read, so that any namespace is allowed.
+    /// The Service's namespace. Defaults to the MultiCluster's. Any namespace is allowed, because only the
+    /// address is read.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), regex(pattern = OPTIONAL_DNS_LABEL))]
     pub namespace: Option<String>,
 }
 
-/// When the lead moves. The leader's settings are in force for the whole fleet.
+/// Election, failover and failback settings. The leader's settings apply to the whole fleet.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = Rule::new("has(self.mode) && self.mode == 'Quorum' ? has(self.voters) && self.voters.size() > 0 : !has(self.voters) || self.voters.size() == 0")
-        .message("give the names of the voters with mode Quorum, and with no other mode"),
+        .message("voters is required in Quorum mode and not allowed in any other mode"),
 )]
 pub struct ElectionSpec {
-    /// What a partition does. Availability, the default: each part has a leader. Quorum: only the part with a majority
-    /// of the voters has one, and a leader that loses their contact stops.
+    /// Behavior during a network partition. Availability (default): each side elects a leader. Quorum: only
+    /// the side with a majority of the voters has a leader, and a leader that loses the majority stops its
+    /// payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
-    /// The members, witnesses among them, whose majority grants the lead. With mode Quorum only; an odd number. The
-    /// leader changes the fleet's voters one at a time until they are these.
+    /// Quorum mode only: the members, including witnesses, whose majority elects the leader. Use an odd
+    /// number. The leader applies a change to this list one voter at a time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9), inner(length(min = 1, max = 253)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub voters: Vec<String>,
-    /// For how long a voter promises the lead; a leader that they do not renew stops after 80 % of it. Mode Quorum.
-    /// Default 10s.
+    /// Quorum mode only: how long the leader lease lasts. A leader that cannot renew it with the voters stops
+    /// after 80 % of this time. Default 10s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) >= duration('1s') && duration(self) <= duration('10m')").message("from 1s to 10m"))]
+    #[x_kube(validation = Rule::new("duration(self) >= duration('1s') && duration(self) <= duration('10m')").message("must be between 1s and 10m"))]
     pub lease_duration: Option<String>,
-    /// How long a leader's cluster may take to stop the payload once its lease is lost: pods get 2s less than this to
-    /// end. Its successor waits that long. Mode Quorum. Default 10s.
+    /// Quorum mode only: how long a cluster may take to stop the payload after losing the leader lease. Pods
+    /// get 2s less than this to terminate, and the next leader waits this long. Default 10s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) >= duration('3s') && duration(self) <= duration('1h')").message("from 3s to 1h"))]
+    #[x_kube(validation = Rule::new("duration(self) >= duration('3s') && duration(self) <= duration('1h')").message("must be between 3s and 1h"))]
     pub stop_grace: Option<String>,
-    /// What else keeps a process from writing that does not lead any more: None, the default, or AdmissionPolicy, by
-    /// which the API server refuses the writes of an old holder or term.
+    /// Extra protection against writes by a former leader. None (default), or AdmissionPolicy: the API server
+    /// rejects writes from a replaced daemon replica or an older term.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fencing: Option<Fencing>,
-    /// How long a leader whose daemon ended while its cluster lives may take to restart before it is replaced.
-    /// Default 3s; 0s replaces it at once.
+    /// How long to wait for the leader's daemon to restart, if it exits while its cluster is still reachable,
+    /// before failing over. Default 3s; 0s fails over immediately.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) <= duration('10m')").message("at most 10m"))]
+    #[x_kube(validation = Rule::new("duration(self) <= duration('10m')").message("must be at most 10m"))]
     pub restart_grace: Option<String>,
-    /// Whether a member of higher rank takes the lead back by itself. Default Automatic.
+    /// Whether a higher-ranked member takes leadership back automatically. Default Automatic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failback: Option<Failback>,
-    /// How long a member of higher rank must have been healthy before it takes the lead back. Default 1s.
+    /// How long a higher-ranked member must be healthy before it takes leadership back. Default 1s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) <= duration('168h')").message("at most 168h"))]
+    #[x_kube(validation = Rule::new("duration(self) <= duration('168h')").message("must be at most 168h"))]
     pub failback_delay: Option<String>,
 }
 
-/// What a partition does.
+/// Behavior during a network partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum Mode {
-    /// Each part has a leader.
+    /// Each side elects a leader.
     Availability,
-    /// Only the part with a majority of the voters has one.
+    /// Only the side with a majority of the voters has a leader.
     Quorum,
 }
 
-/// What else keeps a process from writing that does not lead any more.
+/// Extra protection against writes by a former leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum Fencing {
-    /// Nothing but its own checks.
+    /// Only the daemon's own checks.
     None,
-    /// The API server, by a ValidatingAdmissionPolicy.
+    /// The API server rejects such writes through a ValidatingAdmissionPolicy.
     AdmissionPolicy,
 }
 
-/// Whether a member of higher rank takes the lead back by itself.
+/// Whether a higher-ranked member takes leadership back automatically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum Failback {
-    /// Rank decides.
+    /// The highest-ranked healthy member takes leadership back.
     Automatic,
-    /// Only an operator or a failure moves the lead.
+    /// Leadership moves only after a failure or an administrator's command.
     Manual,
 }
 
-/// How the members watch each other.
+/// Heartbeat and failure detection settings.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MembershipSpec {
-    /// How often this member shows that it lives. Default 1s.
+    /// How often this member sends a heartbeat. Default 1s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) >= duration('100ms') && duration(self) <= duration('10s')").message("from 100ms to 10s"))]
+    #[x_kube(validation = Rule::new("duration(self) >= duration('100ms') && duration(self) <= duration('10s')").message("must be between 100ms and 10s"))]
     pub beat_interval: Option<String>,
-    /// The least silence after which a member with only one observer is suspected. Default 3s.
+    /// The minimum time without heartbeats before a member is suspected to be down, if only one other member
+    /// monitors it. Default 3s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) >= duration('100ms') && duration(self) <= duration('10m')").message("from 100ms to 10m"))]
+    #[x_kube(validation = Rule::new("duration(self) >= duration('100ms') && duration(self) <= duration('10m')").message("must be between 100ms and 10m"))]
     pub silence_floor: Option<String>,
 }
 
@@ -298,59 +307,62 @@ pub struct MembershipSpec {
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApplySpec {
-    /// Whether objects that left the payload are deleted.
+    /// Whether to delete objects that were removed from the payload.
     #[serde(default = "yes")]
     pub prune: bool,
-    /// Whether objects that flagship did not create, and fields that others set, are taken over.
+    /// Whether to adopt existing objects that Flagship did not create, and to override fields owned by other
+    /// field managers.
     #[serde(default)]
     pub force: bool,
-    /// How long an apply or a delete may take before the status says what it waits for. Default 5m.
+    /// How long an apply or a delete may take before the status reports what it is waiting for. Default 5m.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32), regex(pattern = DURATION))]
-    #[x_kube(validation = Rule::new("duration(self) >= duration('1s') && duration(self) <= duration('24h')").message("from 1s to 24h"))]
+    #[x_kube(validation = Rule::new("duration(self) >= duration('1s') && duration(self) <= duration('24h')").message("must be between 1s and 24h"))]
     pub timeout: Option<String>,
-    /// What becomes of a payload that runs here when this object is deleted. Default Delete.
+    /// What happens to a payload running in this cluster when this MultiCluster is deleted. Default Delete.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// The ServiceAccount of the object's namespace with whose rights the payload is applied. Default: the daemon's own.
+    /// A ServiceAccount in this namespace whose RBAC permissions are used to apply the payload. Defaults to
+    /// the daemon's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub service_account_name: Option<String>,
-    /// Another cluster that the payload is applied to. Default: this one.
+    /// A remote cluster to apply the payload to. Defaults to this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_config: Option<KubeConfigSpec>,
 }
 
-/// How another cluster is reached.
+/// How to connect to a remote cluster.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KubeConfigSpec {
-    /// The Secret of the object's namespace that holds a kubeconfig, such as the `NAME-kubeconfig` of Cluster API. What it
-    /// needs stands in it: no files, no programs to run.
+    /// A Secret in this namespace that contains a kubeconfig, such as Cluster API's `NAME-kubeconfig`. The
+    /// kubeconfig must be self-contained: no file references and no exec plugins.
     pub secret_ref: KubeConfigRef,
 }
 
-/// A Secret with a kubeconfig.
+/// A Secret that contains a kubeconfig.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KubeConfigRef {
     /// The Secret's name.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// The key in its data. Default: `value`, else `value.yaml`.
+    /// The key in the Secret. Defaults to `value`, or else `value.yaml`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub key: Option<String>,
 }
 
-/// What becomes of a payload that runs here when this object is deleted. Delete, the default: it is deleted before the
-/// object goes, and another member takes over. Orphan: it stays, which is possible for the last member only: as long as
-/// another one is known that could run it a second time, the deletion waits and this member goes on as before. What
-/// stays keeps its labels, so that a MultiCluster of the same namespace and name takes it over again untouched.
+/// What happens to a payload running in this cluster when this MultiCluster is deleted. Delete (default): the
+/// payload is deleted first, and another member takes over. Orphan: the payload is left running. Only the
+/// last member can do that: while another known member could start a second copy, the deletion waits and this
+/// member keeps working. Orphaned objects keep their labels, so a new MultiCluster with the same namespace
+/// and name adopts them unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum DeletionPolicy {
-    /// It is deleted first.
+    /// The payload is deleted first.
     Delete,
-    /// It stays, if nobody else can run it.
+    /// The payload is left running, if no other member could start it.
     Orphan,
 }
 

@@ -13,24 +13,25 @@ use crate::configuration::ConfigurationStatus;
 use crate::orders::OrderAnswer;
 use crate::serving::ServingStatus;
 
-/// What the daemon of this cluster knows and did. `term`, `epoch`, `vote`, `heldTerm`, `chosen`, `stopping`,
-/// `releasedTerm`, `holder`, `callsign`, `member`, `forgotten`, `configuration` and `jobRuns` are its memory across restarts; all else
-/// is for people.
+/// The state of this member, written by the daemon in this cluster. The daemon restores `term`, `epoch`,
+/// `vote`, `heldTerm`, `chosen`, `stopping`, `releasedTerm`, `holder`, `callsign`, `member`, `forgotten`,
+/// `configuration` and `jobRuns` after a restart; the other fields are informational.
 ///
-/// Words that a later version may add to (roles, states) are strings here, so that an older daemon can still read them.
+/// Roles and states are strings rather than enums, so that an older daemon can read values added by later
+/// versions.
 #[derive(KubeSchema, Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MultiClusterStatus {
-    /// The `metadata.generation` this status is about; -1 until a daemon has seen the object.
+    /// The `metadata.generation` that this status describes; -1 until a daemon has seen the object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The address of the leader, with its port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader_address: Option<String>,
-    /// Whether all is well with this member (the condition Ready).
+    /// Whether this member is healthy; mirrors the Ready condition.
     #[serde(default)]
     pub ready: bool,
-    /// Whether this member leads.
+    /// Whether this member is the leader.
     #[serde(default)]
     pub leading: bool,
     /// The port the daemon listens on for this member.
@@ -39,107 +40,116 @@ pub struct MultiClusterStatus {
     /// Joining, Standby, Candidate, Leader or Stopping.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// The member that leads, as far as this one knows.
+    /// The current leader, as far as this member knows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// The highest term this member has seen.
+    /// The highest election term that this member has seen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
-    /// Since when this member leads.
+    /// When this member became the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lead_since: Option<Time>,
-    /// The other members and this one, at most 32: voters first, then the leader and whoever is not well, then by rank.
+    /// The members of the fleet, including this one. At most 32 are listed: voters take priority, then the
+    /// leader and unhealthy members, then higher ranks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub members: Vec<MemberStatus>,
-    /// How many members there are.
+    /// The number of members in each state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member_counts: Option<MemberCounts>,
-    /// How long nobody leads at the most if the leader fails now, by the settings in force and as the fleet is. Absent if
-    /// nobody could take over, or no majority of the voters would be left to grant it.
+    /// The longest time that the fleet would have no leader if the leader failed now, given the current
+    /// settings and members. Absent if no member could take over, or if no majority of the voters would
+    /// remain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worst_case_failover_seconds: Option<WorstCaseStatus>,
-    /// What was applied here and is not known to be gone.
+    /// The payload objects that were applied in this cluster and may still exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub inventory: Vec<InventoryEntry>,
-    /// What stayed here when the payload went, and is taken up again when it comes back.
+    /// The objects that were retained when the payload left this cluster. They are reused when it returns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub kept: Vec<KeptObject>,
-    /// The Jobs of this lead that the cluster removes when they are done. Once one is gone it is not made anew.
+    /// The Jobs with `ttlSecondsAfterFinished` that this leader has created. They are not recreated after the
+    /// cluster deletes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub job_runs: Vec<JobRun>,
-    /// The last 20 things that happened, oldest first.
+    /// The last 20 events, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub history: Vec<HistoryEntry>,
-    /// The start of this member that wrote last, in milliseconds of the wall clock.
+    /// When the daemon process that last wrote this status started this member, in milliseconds since the
+    /// Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
-    /// The fleet that the memory in this status is about.
+    /// The fleet that the saved election state belongs to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub callsign: Option<String>,
-    /// This member's name if it uses its cluster's identity. Absent: the object's name.
+    /// This member's name, if it uses its cluster's identity. If absent, the name is that of the
+    /// MultiCluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// The highest term this member granted.
+    /// This member's vote in the highest term in which it has voted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vote: Option<VoteStatus>,
-    /// What this member promises as a voter while it has no vote on record, because it lost that: it is silent for a lease.
+    /// Set while this voter has lost its voting record: the lease that it may have granted, and waits out
+    /// before voting again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promise: Option<PromiseStatus>,
-    /// The term under which this member leads, or led when it last wrote.
+    /// The term in which this member is the leader, or was when it last wrote this status.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held_term: Option<i64>,
     /// The term whose payload is being deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopping: Option<i64>,
-    /// The term of the lead that this member gave up, until a newer one is known.
+    /// The term in which this member stepped down. Cleared once a newer term is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub released_term: Option<i64>,
-    /// An operator's switchover gave this member the lead that it holds: rank does not move it.
+    /// Whether this member became the leader through an administrator's switchover. If so, there is no
+    /// automatic failback to a higher rank.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub chosen: bool,
-    /// The uid of the object that this status was written for. A backup that is restored gives the status to another one.
+    /// The UID of the MultiCluster that this status was written for. It differs from `metadata.uid` after a
+    /// restore from a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object_uid: Option<String>,
-    /// What of the payload is here was left by an earlier lead, and the hook `beforePromote` has yet to succeed for the
-    /// present one.
+    /// Whether the payload objects in this cluster are left from an earlier term and the `beforePromote` hook
+    /// has not succeeded yet in the current one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unpromoted: bool,
-    /// The process that serves this member: the uid of its pod, or its host name and process id.
+    /// The daemon replica that is active for this member: its pod's UID, or its host name and process ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holder: Option<String>,
-    /// Members an operator declared gone.
+    /// Members that an administrator declared permanently gone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub forgotten: Vec<String>,
-    /// Mode Quorum: a leader that was lost while it could not stop its payload. Nobody is promoted beside that without a
-    /// fence or an operator's word.
+    /// Quorum mode only: a leader that became unreachable while it was unable to stop its payload. No member
+    /// takes over until a hook fences it or an administrator forces a new leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unfenced: Option<UnfencedLead>,
-    /// That this member gave the lead away because its payload did not serve; absent if it never did, or was
-    /// well for an hour since.
+    /// Set if this member stepped down because its payload was unavailable. Cleared after it has been healthy
+    /// for an hour.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_lead: Option<FailedLead>,
-    /// What has served under this member's lead, and when the lead moves. Absent on a standby.
+    /// The payload's availability since this member became the leader, and any pending failover. Absent on a
+    /// standby.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serving: Option<ServingStatus>,
-    /// The fleet configuration stored here.
+    /// The fleet configuration saved by this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configuration: Option<ConfigurationStatus>,
-    /// The fleet configuration before that one, while this member leads and majorities of both have not stored the new one
-    /// yet. It binds as long.
+    /// The previous fleet configuration. On the leader it stays in effect until majorities of both the old
+    /// and the new voters have saved the new one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced_configuration: Option<ConfigurationStatus>,
-    /// Voters, and members that may lead and are not Down, that have not stored the leader's configuration yet, at most
-    /// 32. Told by the leader only.
+    /// The voters, and eligible members that are not Down, that have not saved the leader's configuration
+    /// yet, at most 32. Reported only by the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub configuration_missing: Vec<String>,
-    /// The answer to the last order that an operator gave through this object.
+    /// The result of the last command that an administrator sent through this MultiCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_order: Option<OrderAnswer>,
     /// Problems that leave this member Ready but may affect a failover, at most 16.
@@ -157,30 +167,31 @@ pub struct MultiClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// One member as this one sees it.
+/// A member of the fleet, as seen by this one.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// Its name.
+    /// The member's name.
     pub name: String,
     /// Alive, Suspect, Away, Down or Left.
     pub state: String,
-    /// Joining, Standby, Candidate, Leader or Stopping; absent if it was never heard.
+    /// Joining, Standby, Candidate, Leader or Stopping; absent if the member has never been reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// Its rank; absent if it was never heard.
+    /// The member's rank; absent if it has never been reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rank: Option<i64>,
-    /// Where it can be reached.
+    /// The member's advertised address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Since when it is in this state.
+    /// When the member entered this state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// Why the lead could not be moved to it now. Told by the leader only.
+    /// Why the member could not take over now. Reported only by the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfit: Option<String>,
-    /// Its start, in milliseconds of its wall clock: what an older start of it says is not believed after a restart.
+    /// When the member last started, in milliseconds since the Unix epoch by its own clock. Used to ignore
+    /// messages from its earlier processes after a restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
     /// Whether its payload differs from the leader's, apart from the values of Secrets. Absent for the leader, and if
@@ -189,32 +200,32 @@ pub struct MemberStatus {
     pub payload_differs: Option<bool>,
 }
 
-/// A member whose payload did not get or stay ready while it led.
+/// Failures of the payload to become or stay available while this member was the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailedLead {
-    /// How often in a row.
+    /// The number of consecutive failures.
     pub times: i64,
-    /// Until when it is neither a successor nor asks for the lead back; past times count no more than absent ones.
+    /// Until this time the member is not a target for failover or failback. A time in the past has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
 }
 
-/// How many members there are, this one included.
+/// The number of members in each state, including this one.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberCounts {
-    /// Alive out of all that have not left, as in `2/3`.
+    /// Alive members out of all that have not left, such as `2/3`.
     pub summary: String,
-    /// Alive.
+    /// Members that are reachable.
     pub alive: i64,
-    /// Suspect.
+    /// Members that have missed heartbeats and may be down.
     #[serde(default)]
     pub suspect: i64,
-    /// Away.
+    /// Members that announced a short absence, such as a restart.
     #[serde(default)]
     pub away: i64,
-    /// Down.
+    /// Members that are considered down.
     #[serde(default)]
     pub down: i64,
 }
@@ -233,18 +244,18 @@ impl MemberCounts {
     }
 }
 
-/// How long nobody leads at the most, in seconds, rounded up. Counts to the election of the new leader and to the end of
-/// the old one's payload where that is waited for; how long the payload takes to become ready comes on top.
+/// The longest time without a leader, in seconds, rounded up. It covers the election and any wait for the old
+/// payload to stop, but not the time that the payload takes to become ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorstCaseStatus {
-    /// The leader's daemon or cluster is suddenly gone.
+    /// If the leader's daemon or cluster fails without warning.
     pub crash: i64,
-    /// It announced a restart, as for an upgrade, and does not come back.
+    /// If the leader announces a restart, for example for an upgrade, and does not come back.
     pub announced_restart: i64,
 }
 
-/// One object of the payload.
+/// An object of the payload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InventoryEntry {
@@ -260,17 +271,17 @@ pub struct InventoryEntry {
     pub namespace: String,
     /// Name.
     pub name: String,
-    /// Its uid when it was last applied or seen; empty before that.
+    /// The object's UID when it was last applied or observed; empty before that.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub uid: String,
-    /// Its generation when it was last applied; 0 for kinds without one.
+    /// The object's generation when it was last applied; 0 for kinds without one.
     #[serde(default)]
     pub generation: i64,
-    /// How it is.
+    /// Pending, Applied, Ready, Failed or Deleting.
     pub state: ObjectState,
 }
 
-/// An object that stayed when the rest of the payload was deleted.
+/// An object that was retained when the rest of the payload was deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptObject {
@@ -284,8 +295,8 @@ pub struct KeptObject {
     pub namespace: String,
     /// Name.
     pub name: String,
-    /// Data: it holds data, or other objects live in it. Marked: an annotation says so. Held: its deletion was asked for,
-    /// and a finalizer or the API server keeps it; nothing of it runs.
+    /// Why it was retained. Data: it holds data or contains other objects. Marked: an annotation asks to keep
+    /// it. Held: it was deleted, but a finalizer or the API server is blocking that; it runs no pods.
     pub reason: String,
 }
 
@@ -293,11 +304,11 @@ pub struct KeptObject {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JobRun {
-    /// Its namespace.
+    /// The Job's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The Job's name.
     pub name: String,
-    /// The hash of what was applied: an edited Job runs again.
+    /// The hash of the applied manifest. A Job runs again when this changes.
     pub hash: String,
 }
 
@@ -347,88 +358,89 @@ impl From<ObjectState> for String {
     }
 }
 
-/// One thing that happened.
+/// An event in this member's history.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryEntry {
-    /// When.
+    /// When the event happened.
     pub time: Time,
-    /// What, in one word (the reason of the Event).
+    /// The reason of the corresponding Kubernetes Event.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Under which term; 0 if under none.
+    /// The election term of the event; 0 if it has none.
     #[serde(default)]
     pub term: i64,
-    /// A sentence.
+    /// A description of the event.
     pub message: String,
-    /// Of a lead that began: why, in one word. Founded, Regained, Rank, Crash, Silence, Handover, Switchover, Removal,
-    /// Unhealthy, Found or Forced.
+    /// For an election: why this member became the leader. Founded, Regained, Rank, Crash, Silence, Handover,
+    /// Switchover, Removal, Unhealthy, Found or Forced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Of a lead that began: how long it took.
+    /// For an election: how long each phase took.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phases: Option<LeadPhases>,
 }
 
-/// How long the steps of a change of the lead took, in milliseconds. Each counts from the cause: the last sign of life of
-/// a leader that failed, or the moment at which it was seen to stop; without either, from when the lead was known to be
-/// free.
+/// When each phase of a change of leader finished, in milliseconds after its cause. The cause is the failed
+/// leader's last heartbeat, or the moment that it was seen to stop; without either, the moment that the fleet
+/// was known to have no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LeadPhases {
-    /// The failure was known here.
+    /// This member detected the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected_ms: Option<i64>,
-    /// The old leader said that its payload is gone.
+    /// The previous leader reported that its payload was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub predecessor_stopped_ms: Option<i64>,
-    /// This member had won the lead.
+    /// This member won the election.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub elected_ms: Option<i64>,
-    /// All objects of the payload were written.
+    /// All payload objects were applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload_created_ms: Option<i64>,
-    /// All of them were ready.
+    /// All payload objects were ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payload_ready_ms: Option<i64>,
 }
 
-/// A grant.
+/// A vote in a leader election.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VoteStatus {
-    /// The term.
+    /// The election term.
     pub term: i64,
-    /// Who got it.
+    /// The member that received the vote.
     pub candidate: String,
-    /// The configuration that was stored here then.
+    /// The version of the fleet configuration that this member had when it voted.
     #[serde(default)]
     pub config_version: i64,
-    /// Mode Quorum: nobody else is elected for so long after each renewal.
+    /// Quorum mode only: how long this voter refuses to elect another member after each lease renewal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_duration: Option<String>,
-    /// Mode Quorum: how long the leader's payload may run after that.
+    /// Quorum mode only: how long the leader's payload may keep running after the lease expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_grace: Option<String>,
 }
 
-/// A lead whose payload may run on where nobody can stop it.
+/// A former leader whose payload may still be running and cannot be stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UnfencedLead {
-    /// Its term.
+    /// The term in which it was the leader.
     pub term: i64,
-    /// Who led.
+    /// The member's name.
     pub member: String,
 }
 
-/// What a voter promises to whoever may lead. With a vote on record it is in the vote.
+/// The leader lease that a voter may have granted. If it has a voting record, these values are in the vote
+/// instead.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PromiseStatus {
-    /// Nobody is granted the lead for so long.
+    /// How long this voter refuses to elect any member.
     pub lease_duration: String,
-    /// How long the payload of whoever may have led may run after that.
+    /// How long a previous leader's payload may keep running after the lease expires.
     pub stop_grace: String,
 }
 

@@ -251,8 +251,10 @@ fn a_configuration_that_no_daemon_wrote_is_refused_by_field() {
     type Damage = fn(&mut ConfigurationStatus);
     let table: [(&str, Damage); 11] = [
         ("version: is -1", |stored| stored.version = -1),
-        ("mode: \"Anarchy\" is no mode: Availability or Quorum", |stored| stored.mode = "Anarchy".into()),
-        ("voters: has 0 names: in mode Quorum 1 to 9", |stored| stored.voters.clear()),
+        ("mode: \"Anarchy\" is not a valid mode: must be Availability or Quorum", |stored| {
+            stored.mode = "Anarchy".into()
+        }),
+        ("voters: has 0 names: Quorum mode needs 1 to 9", |stored| stored.voters.clear()),
         ("voters: has 10 names", |stored| stored.voters = (0..10).map(|n| format!("v{n}")).collect()),
         ("voters[0]: ", |stored| stored.voters[0] = "New York".into()),
         ("leaseDuration: \"3 s\" is not a duration", |stored| stored.lease_duration = Some("3 s".into())),
@@ -261,7 +263,9 @@ fn a_configuration_that_no_daemon_wrote_is_refused_by_field() {
         ("pause.sinceMs: is -5", |stored| {
             stored.pause = Some(PauseStatus { since_ms: -5, reason: String::new() });
         }),
-        ("failback: \"never\" is unknown: Automatic or Manual", |stored| stored.failback = "never".into()),
+        ("failback: \"never\" is not valid: must be Automatic or Manual", |stored| {
+            stored.failback = "never".into()
+        }),
         ("restartGrace: ", |stored| stored.restart_grace = "soon".into()),
     ];
     for (expected, damage) in table {

@@ -45,15 +45,19 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A member of a fleet of clusters, of which exactly one runs the payload.
+        description: >-
+          One cluster's membership in a fleet. The members elect a leader, which runs the
+          payload, and fail over to another cluster when it is lost.
         properties:
           spec:
             description: |-
-              One member of a fleet: the cluster this object is in. All members with the same callsign elect one leader; the
-              payload runs in the leader's cluster only.
+              One cluster's membership in a fleet. All members with the same callsign elect a leader, and the leader
+              runs the payload in its cluster.
             properties:
               address:
-                description: "The address the daemon listens on for this member: an IPv4 or IPv6 address or a DNS name. All addresses if empty."
+                description: |-
+                  The address that the daemon listens on for this member: an IP address of its host. If empty, it
+                  listens on all addresses.
                 maxLength: 260
                 nullable: true
                 type: string
@@ -62,10 +66,11 @@ spec:
                 properties:
                   deletionPolicy:
                     description: |-
-                      What becomes of a payload that runs here when this object is deleted. Delete, the default: it is deleted before the
-                      object goes, and another member takes over. Orphan: it stays, which is possible for the last member only: as long as
-                      another one is known that could run it a second time, the deletion waits and this member goes on as before. What
-                      stays keeps its labels, so that a MultiCluster of the same namespace and name takes it over again untouched.
+                      What happens to a payload running in this cluster when this MultiCluster is deleted. Delete (default): the
+                      payload is deleted first, and another member takes over. Orphan: the payload is left running. Only the
+                      last member can do that: while another known member could start a second copy, the deletion waits and this
+                      member keeps working. Orphaned objects keep their labels, so a new MultiCluster with the same namespace
+                      and name adopts them unchanged.
                     enum:
                     - Delete
                     - Orphan
@@ -73,21 +78,21 @@ spec:
                     type: string
                   force:
                     default: false
-                    description: >-
-                      Whether objects that flagship did not create, and fields that others set, are
-                      taken over.
+                    description: |-
+                      Whether to adopt existing objects that Flagship did not create, and to override fields owned by other
+                      field managers.
                     type: boolean
                   kubeConfig:
-                    description: "Another cluster that the payload is applied to. Default: this one."
+                    description: A remote cluster to apply the payload to. Defaults to this cluster.
                     nullable: true
                     properties:
                       secretRef:
                         description: |-
-                          The Secret of the object's namespace that holds a kubeconfig, such as the `NAME-kubeconfig` of Cluster API. What it
-                          needs stands in it: no files, no programs to run.
+                          A Secret in this namespace that contains a kubeconfig, such as Cluster API's `NAME-kubeconfig`. The
+                          kubeconfig must be self-contained: no file references and no exec plugins.
                         properties:
                           key:
-                            description: "The key in its data. Default: `value`, else `value.yaml`."
+                            description: The key in the Secret. Defaults to `value`, or else `value.yaml`.
                             maxLength: 253
                             nullable: true
                             type: string
@@ -104,44 +109,47 @@ spec:
                     type: object
                   prune:
                     default: true
-                    description: Whether objects that left the payload are deleted.
+                    description: Whether to delete objects that were removed from the payload.
                     type: boolean
                   serviceAccountName:
-                    description: "The ServiceAccount of the object's namespace with whose rights the payload is applied. Default: the daemon's own."
+                    description: |-
+                      A ServiceAccount in this namespace whose RBAC permissions are used to apply the payload. Defaults to
+                      the daemon's own.
                     maxLength: 253
                     nullable: true
                     type: string
                   timeout:
                     description: >-
-                      How long an apply or a delete may take before the status says what it waits
-                      for. Default 5m.
+                      How long an apply or a delete may take before the status reports what it is
+                      waiting for. Default 5m.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: from 1s to 24h
+                    - message: must be between 1s and 24h
                       rule: duration(self) >= duration('1s') && duration(self) <= duration('24h')
                 type: object
               callsign:
                 description: |-
-                  The name of the fleet. White space, control characters and / % ? # are not allowed, except in `./NAME` with a DNS
-                  label: that is the fleet NAMESPACE/NAME, which this member joins with its cluster's identity and name.
+                  The name of the fleet. It must not contain white space, control characters or / % ? #, except in the
+                  form `./NAME`, where NAME is a DNS label. That form means the fleet NAMESPACE/NAME, which this member
+                  joins with its cluster's identity and name.
                 maxLength: 128
                 nullable: true
                 pattern: ^(\./[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?|[^\s\x00-\x1f\x7f/%?#]*)$
                 type: string
               candidate:
                 description: |-
-                  Whether this member may lead. Default true. With false it hands the lead over, if it has it and another member
-                  is fit, and takes none.
+                  Whether this member is eligible to lead. Default true. If false, it does not take over, and as the
+                  leader it hands over as soon as another member is healthy.
                 nullable: true
                 type: boolean
               election:
-                description: When the lead moves.
+                description: Election, failover and failback settings.
                 properties:
                   failback:
-                    description: Whether a member of higher rank takes the lead back by itself.
+                    description: Whether a higher-ranked member takes leadership back automatically.
                     enum:
                     - Automatic
                     - Manual
@@ -149,17 +157,17 @@ spec:
                     type: string
                   failbackDelay:
                     description: >-
-                      How long a member of higher rank must have been healthy before it takes the
-                      lead back. Default 1s.
+                      How long a higher-ranked member must be healthy before it takes leadership
+                      back. Default 1s.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: at most 168h
+                    - message: must be at most 168h
                       rule: duration(self) <= duration('168h')
                   fencing:
-                    description: What else keeps a process from writing that does not lead any more.
+                    description: Extra protection against writes by a former leader.
                     enum:
                     - None
                     - AdmissionPolicy
@@ -167,17 +175,17 @@ spec:
                     type: string
                   leaseDuration:
                     description: |-
-                      For how long a voter promises the lead; a leader that they do not renew stops after 80 % of it. Mode Quorum.
-                      Default 10s.
+                      Quorum mode only: how long the leader lease lasts. A leader that cannot renew it with the voters stops
+                      after 80 % of this time. Default 10s.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: from 1s to 10m
+                    - message: must be between 1s and 10m
                       rule: duration(self) >= duration('1s') && duration(self) <= duration('10m')
                   mode:
-                    description: What a partition does.
+                    description: Behavior during a network partition.
                     enum:
                     - Availability
                     - Quorum
@@ -185,30 +193,30 @@ spec:
                     type: string
                   restartGrace:
                     description: |-
-                      How long a leader whose daemon ended while its cluster lives may take to restart before it is replaced.
-                      Default 3s; 0s replaces it at once.
+                      How long to wait for the leader's daemon to restart, if it exits while its cluster is still reachable,
+                      before failing over. Default 3s; 0s fails over immediately.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: at most 10m
+                    - message: must be at most 10m
                       rule: duration(self) <= duration('10m')
                   stopGrace:
                     description: |-
-                      How long a leader's cluster may take to stop the payload once its lease is lost: pods get 2s less than this to
-                      end. Its successor waits that long. Mode Quorum. Default 10s.
+                      Quorum mode only: how long a cluster may take to stop the payload after losing the leader lease. Pods
+                      get 2s less than this to terminate, and the next leader waits this long. Default 10s.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: from 3s to 1h
+                    - message: must be between 3s and 1h
                       rule: duration(self) >= duration('3s') && duration(self) <= duration('1h')
                   voters:
                     description: |-
-                      The members, witnesses among them, whose majority grants the lead. With mode Quorum only; an odd number. The
-                      leader changes the fleet's voters one at a time until they are these.
+                      Quorum mode only: the members, including witnesses, whose majority elects the leader. Use an odd
+                      number. The leader applies a change to this list one voter at a time.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -218,10 +226,12 @@ spec:
                     x-kubernetes-list-type: set
                 type: object
                 x-kubernetes-validations:
-                - message: give the names of the voters with mode Quorum, and with no other mode
+                - message: voters is required in Quorum mode and not allowed in any other mode
                   rule: "has(self.mode) && self.mode == 'Quorum' ? has(self.voters) && self.voters.size() > 0 : !has(self.voters) || self.voters.size() == 0"
               fleet:
-                description: "Members to join through: IPv4 or IPv6 addresses or DNS names, with or without a port. One that answers is enough."
+                description: |-
+                  Addresses of other members to join through: IPv4 or IPv6 addresses or DNS names, with an optional
+                  port. One reachable address is enough.
                 items:
                   maxLength: 260
                   type: string
@@ -229,24 +239,24 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
                 x-kubernetes-validations:
-                - message: "an address is empty: remove the entry, or write an IP address or DNS name"
+                - message: "an address is empty: remove the entry, or set an IP address or DNS name"
                   rule: self.all(a, size(a.trim()) > 0)
               follow:
-                description: Services of this cluster that lead to the payload, wherever it runs.
+                description: Services in this cluster that route to the payload in whichever cluster it runs.
                 items:
-                  description: A Service that leads to the payload, in whichever cluster that runs.
+                  description: A Service that routes to the payload in whichever cluster it runs.
                   properties:
                     addresses:
                       additionalProperties:
                         type: string
                       description: |-
-                        For each member that may lead, the IP address or DNS name at which other clusters reach its payload. The ports
-                        are the Service's targetPorts. If empty, the address at which the leader's daemon is reached.
+                        For each member that can lead, the IP address or DNS name at which other clusters reach its payload,
+                        on the Service's targetPorts. Defaults to the address of the leader's daemon.
                       type: object
                     local:
                       description: |-
-                        The Service that selects the payload's pods. Its endpoints are used while this member leads. Without it, this
-                        member's own address is used, like any other leader's.
+                        The Service that selects the payload's pods. Its endpoints are used while this member is the leader.
+                        If unset, this member's own address is used, as for any other leader.
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -254,8 +264,8 @@ spec:
                       type: string
                     service:
                       description: |-
-                        The Service that clients use. You create it in the object's namespace, without a selector and outside of the
-                        payload; the daemon writes its EndpointSlices.
+                        The Service that clients use. Create it in the MultiCluster's namespace, without a selector and
+                        outside the payload; the daemon manages its EndpointSlices.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -269,36 +279,36 @@ spec:
                 - service
                 x-kubernetes-list-type: map
               health:
-                description: When this member is well enough to lead.
+                description: Health requirements for this member to lead.
                 properties:
                   gates:
                     description: |-
-                      Objects of this cluster that have to be there and ready before this member is given the lead of a healthy one:
-                      what the payload needs and does not bring, as an ingress controller or a database.
+                      Objects in this cluster that must exist and be ready before this member takes over from a healthy
+                      leader. List the payload's external dependencies, such as an ingress controller or a database.
                     items:
-                      description: An object that has to be there and ready.
+                      description: An object that must exist and be ready.
                       properties:
                         apiVersion:
-                          description: "As in a manifest: `v1`, `apps/v1`."
+                          description: The object's apiVersion, such as `v1` or `apps/v1`.
                           maxLength: 317
                           minLength: 1
                           pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?v[a-z0-9]+$
                           type: string
                         kind:
-                          description: "As in a manifest: `Deployment`."
+                          description: The object's kind, such as `Deployment`.
                           maxLength: 63
                           minLength: 1
                           pattern: ^[A-Za-z][A-Za-z0-9]*$
                           type: string
                         name:
-                          description: Its name.
+                          description: The object's name.
                           maxLength: 253
                           minLength: 1
                           type: string
                         namespace:
                           description: |-
-                            Its namespace. If empty, the object's own; another one, and a kind that has no namespaces, needs
-                            --allow-cross-namespace.
+                            The object's namespace. Defaults to the MultiCluster's. Another namespace, or a cluster-scoped kind,
+                            needs --allow-cross-namespace.
                           maxLength: 63
                           nullable: true
                           pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$
@@ -313,55 +323,57 @@ spec:
                     x-kubernetes-list-type: atomic
                   promoteTimeout:
                     description: |-
-                      How long the payload may fail to serve here, after this member took the lead or later, before the lead goes to a
-                      healthy standby. Default 10m; 0s: it stays for ever.
+                      How long the payload may be unavailable in this cluster, at startup or later, before it fails over to
+                      a healthy standby. Default 10m; 0s disables this failover.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: 0s, or from 1s to 24h
+                    - message: must be 0s, or between 1s and 24h
                       rule: >-
                         duration(self) == duration('0s') || (duration(self) >= duration('1s') &&
                         duration(self) <= duration('24h'))
                   warm:
                     description: |-
-                      Has this cluster's nodes pull the payload's images while another member leads, so that a failover does not wait for
-                      a registry.
+                      Whether to pre-pull the payload's images on this cluster's nodes while it is a standby, so that a
+                      failover does not wait for a registry.
                     type: boolean
                 type: object
               hooks:
-                description: Who is told, over HTTP, when the lead comes to this member and when it goes.
+                description: >-
+                  HTTP endpoints that are called when this member becomes the leader or steps
+                  down.
                 properties:
                   afterDemote:
-                    description: Called once the payload is gone from here.
+                    description: Called once the payload has been deleted from this cluster.
                     nullable: true
                     properties:
                       caBundle:
                         description: >-
-                          The certificates that the server's has to be signed by, in PEM. If empty, those
-                          that the system trusts.
+                          PEM-encoded CA certificates for verifying the server. Defaults to the system's
+                          trusted CAs.
                         maxLength: 32768
                         nullable: true
                         type: string
                       failurePolicy:
-                        description: What follows when a hook failed.
+                        description: What to do when a hook fails.
                         enum:
                         - Fail
                         - Ignore
                         nullable: true
                         type: string
                       retries:
-                        description: >-
-                          How often a failed attempt is repeated, after 0.5 s, 1 s, 2 s and so on up to 5
-                          s. Default 3.
+                        description: |-
+                          How many times to retry a failed attempt. The backoff starts at 0.5 s and doubles up to 5 s. Default
+                          3.
                         format: int64
                         maximum: 10.0
                         minimum: 0.0
                         nullable: true
                         type: integer
                       secretRef:
-                        description: The key that signs the body, in a Secret of this namespace.
+                        description: The key of a Secret in this namespace that is used to sign the request body.
                         nullable: true
                         properties:
                           key:
@@ -379,16 +391,16 @@ spec:
                         - name
                         type: object
                       timeout:
-                        description: How long one attempt may take. Default 10s.
+                        description: The timeout of each attempt. Default 10s.
                         maxLength: 32
                         nullable: true
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                         type: string
                         x-kubernetes-validations:
-                        - message: from 100ms to 1m
+                        - message: must be between 100ms and 1m
                           rule: duration(self) >= duration('100ms') && duration(self) <= duration('1m')
                       url:
-                        description: "Where to POST: http:// or https://, without a user name. Redirects are not followed."
+                        description: "The URL to POST to: http:// or https://, without a user name. Redirects are not followed."
                         maxLength: 2048
                         minLength: 8
                         pattern: ^https?://[^\s/@?#]+([/?][^\s#]*)?$
@@ -402,29 +414,29 @@ spec:
                     properties:
                       caBundle:
                         description: >-
-                          The certificates that the server's has to be signed by, in PEM. If empty, those
-                          that the system trusts.
+                          PEM-encoded CA certificates for verifying the server. Defaults to the system's
+                          trusted CAs.
                         maxLength: 32768
                         nullable: true
                         type: string
                       failurePolicy:
-                        description: What follows when a hook failed.
+                        description: What to do when a hook fails.
                         enum:
                         - Fail
                         - Ignore
                         nullable: true
                         type: string
                       retries:
-                        description: >-
-                          How often a failed attempt is repeated, after 0.5 s, 1 s, 2 s and so on up to 5
-                          s. Default 3.
+                        description: |-
+                          How many times to retry a failed attempt. The backoff starts at 0.5 s and doubles up to 5 s. Default
+                          3.
                         format: int64
                         maximum: 10.0
                         minimum: 0.0
                         nullable: true
                         type: integer
                       secretRef:
-                        description: The key that signs the body, in a Secret of this namespace.
+                        description: The key of a Secret in this namespace that is used to sign the request body.
                         nullable: true
                         properties:
                           key:
@@ -442,16 +454,16 @@ spec:
                         - name
                         type: object
                       timeout:
-                        description: How long one attempt may take. Default 10s.
+                        description: The timeout of each attempt. Default 10s.
                         maxLength: 32
                         nullable: true
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                         type: string
                         x-kubernetes-validations:
-                        - message: from 100ms to 1m
+                        - message: must be between 100ms and 1m
                           rule: duration(self) >= duration('100ms') && duration(self) <= duration('1m')
                       url:
-                        description: "Where to POST: http:// or https://, without a user name. Redirects are not followed."
+                        description: "The URL to POST to: http:// or https://, without a user name. Redirects are not followed."
                         maxLength: 2048
                         minLength: 8
                         pattern: ^https?://[^\s/@?#]+([/?][^\s#]*)?$
@@ -461,35 +473,35 @@ spec:
                     type: object
                   beforeDemote:
                     description: |-
-                      Called before the first object of the payload is deleted. With the failurePolicy Fail a planned move of the lead
-                      does not happen if it fails; a leader that has to stop stops in any case.
+                      Called before any of the payload is deleted. With failurePolicy Fail, a failure cancels a planned
+                      handover; a leader that must stop does so regardless.
                     nullable: true
                     properties:
                       caBundle:
                         description: >-
-                          The certificates that the server's has to be signed by, in PEM. If empty, those
-                          that the system trusts.
+                          PEM-encoded CA certificates for verifying the server. Defaults to the system's
+                          trusted CAs.
                         maxLength: 32768
                         nullable: true
                         type: string
                       failurePolicy:
-                        description: What follows when a hook failed.
+                        description: What to do when a hook fails.
                         enum:
                         - Fail
                         - Ignore
                         nullable: true
                         type: string
                       retries:
-                        description: >-
-                          How often a failed attempt is repeated, after 0.5 s, 1 s, 2 s and so on up to 5
-                          s. Default 3.
+                        description: |-
+                          How many times to retry a failed attempt. The backoff starts at 0.5 s and doubles up to 5 s. Default
+                          3.
                         format: int64
                         maximum: 10.0
                         minimum: 0.0
                         nullable: true
                         type: integer
                       secretRef:
-                        description: The key that signs the body, in a Secret of this namespace.
+                        description: The key of a Secret in this namespace that is used to sign the request body.
                         nullable: true
                         properties:
                           key:
@@ -507,16 +519,16 @@ spec:
                         - name
                         type: object
                       timeout:
-                        description: How long one attempt may take. Default 10s.
+                        description: The timeout of each attempt. Default 10s.
                         maxLength: 32
                         nullable: true
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                         type: string
                         x-kubernetes-validations:
-                        - message: from 100ms to 1m
+                        - message: must be between 100ms and 1m
                           rule: duration(self) >= duration('100ms') && duration(self) <= duration('1m')
                       url:
-                        description: "Where to POST: http:// or https://, without a user name. Redirects are not followed."
+                        description: "The URL to POST to: http:// or https://, without a user name. Redirects are not followed."
                         maxLength: 2048
                         minLength: 8
                         pattern: ^https?://[^\s/@?#]+([/?][^\s#]*)?$
@@ -526,35 +538,35 @@ spec:
                     type: object
                   beforePromote:
                     description: |-
-                      Called after this member was elected and before the first object of the payload is written: the place for a
-                      fence. With the failurePolicy Fail nothing is written until it succeeds.
+                      Called after this member is elected and before it applies any of the payload. Use it to fence the
+                      previous leader. With failurePolicy Fail, nothing is applied until it succeeds.
                     nullable: true
                     properties:
                       caBundle:
                         description: >-
-                          The certificates that the server's has to be signed by, in PEM. If empty, those
-                          that the system trusts.
+                          PEM-encoded CA certificates for verifying the server. Defaults to the system's
+                          trusted CAs.
                         maxLength: 32768
                         nullable: true
                         type: string
                       failurePolicy:
-                        description: What follows when a hook failed.
+                        description: What to do when a hook fails.
                         enum:
                         - Fail
                         - Ignore
                         nullable: true
                         type: string
                       retries:
-                        description: >-
-                          How often a failed attempt is repeated, after 0.5 s, 1 s, 2 s and so on up to 5
-                          s. Default 3.
+                        description: |-
+                          How many times to retry a failed attempt. The backoff starts at 0.5 s and doubles up to 5 s. Default
+                          3.
                         format: int64
                         maximum: 10.0
                         minimum: 0.0
                         nullable: true
                         type: integer
                       secretRef:
-                        description: The key that signs the body, in a Secret of this namespace.
+                        description: The key of a Secret in this namespace that is used to sign the request body.
                         nullable: true
                         properties:
                           key:
@@ -572,16 +584,16 @@ spec:
                         - name
                         type: object
                       timeout:
-                        description: How long one attempt may take. Default 10s.
+                        description: The timeout of each attempt. Default 10s.
                         maxLength: 32
                         nullable: true
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                         type: string
                         x-kubernetes-validations:
-                        - message: from 100ms to 1m
+                        - message: must be between 100ms and 1m
                           rule: duration(self) >= duration('100ms') && duration(self) <= duration('1m')
                       url:
-                        description: "Where to POST: http:// or https://, without a user name. Redirects are not followed."
+                        description: "The URL to POST to: http:// or https://, without a user name. Redirects are not followed."
                         maxLength: 2048
                         minLength: 8
                         pattern: ^https?://[^\s/@?#]+([/?][^\s#]*)?$
@@ -591,36 +603,38 @@ spec:
                     type: object
                 type: object
               membership:
-                description: How the members watch each other.
+                description: Heartbeat and failure detection settings.
                 properties:
                   beatInterval:
-                    description: How often this member shows that it lives. Default 1s.
+                    description: How often this member sends a heartbeat. Default 1s.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: from 100ms to 10s
+                    - message: must be between 100ms and 10s
                       rule: duration(self) >= duration('100ms') && duration(self) <= duration('10s')
                   silenceFloor:
-                    description: >-
-                      The least silence after which a member with only one observer is suspected.
-                      Default 3s.
+                    description: |-
+                      The minimum time without heartbeats before a member is suspected to be down, if only one other member
+                      monitors it. Default 3s.
                     maxLength: 32
                     nullable: true
                     pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
                     type: string
                     x-kubernetes-validations:
-                    - message: from 100ms to 10m
+                    - message: must be between 100ms and 10m
                       rule: duration(self) >= duration('100ms') && duration(self) <= duration('10m')
                 type: object
               payload:
-                description: "What the leader applies: one or more Kubernetes objects as YAML or JSON."
+                description: The Kubernetes objects that the leader applies, as YAML or JSON.
                 maxLength: 1048576
                 nullable: true
                 type: string
               payloadFrom:
-                description: More payload, from keys of Secrets and ConfigMaps in the object's namespace.
+                description: >-
+                  Additional payload manifests, read from Secrets and ConfigMaps in this
+                  namespace.
                 items:
                   description: "A key of a Secret or of a ConfigMap: exactly one of the two."
                   properties:
@@ -662,40 +676,42 @@ spec:
                       type: object
                   type: object
                   x-kubernetes-validations:
-                  - message: give exactly one of secretKeyRef and configMapKeyRef
+                  - message: set exactly one of secretKeyRef and configMapKeyRef
                     rule: has(self.secretKeyRef) != has(self.configMapKeyRef)
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: atomic
               port:
                 default: 9990
-                description: The port the daemon listens on, and the one it tells the other members.
+                description: The port that the daemon listens on and advertises to the other members.
                 format: int64
                 maximum: 65535.0
                 minimum: 1.0
                 type: integer
               rank:
                 default: 0
-                description: Higher leads; the lexically smaller name breaks ties.
+                description: |-
+                  This member's priority in elections. The highest rank is preferred; on a tie, the name that sorts
+                  first.
                 format: int64
                 type: integer
               ready:
                 default: false
-                description: >-
-                  Whether this member may found the fleet alone. Any member may lead once it has
-                  joined.
+                description: |-
+                  Whether this member may bootstrap the fleet on its own. It does not affect who may lead once the fleet
+                  exists.
                 type: boolean
               serviceAddress:
                 description: |-
-                  Where the other members reach this one: an IPv4 or IPv6 address or a DNS name, with or without a port. If
-                  this and serviceRef are empty, only this member can dial.
+                  The address at which other members reach this one: an IPv4 or IPv6 address or a DNS name, with an
+                  optional port. If both this and serviceRef are empty, this member can only make outgoing connections.
                 maxLength: 260
                 nullable: true
                 type: string
               serviceRef:
                 description: |-
-                  The Service of type LoadBalancer in front of the daemon, whose address the other members are told and which is
-                  followed when that changes. If serviceAddress is given too, that one is used and this is not looked at.
+                  The LoadBalancer Service in front of the daemon. Its address is advertised to the other members and
+                  updated when it changes. Ignored if serviceAddress is set.
                 nullable: true
                 properties:
                   name:
@@ -705,9 +721,9 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
-                    description: >-
-                      The Service's namespace. If empty, the object's own. Only the address is read,
-                      so that any namespace is allowed.
+                    description: |-
+                      The Service's namespace. Defaults to the MultiCluster's. Any namespace is allowed, because only the
+                      address is read.
                     maxLength: 63
                     nullable: true
                     pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$
@@ -717,15 +733,20 @@ spec:
                 type: object
               suspend:
                 description: |-
-                  Whether this object is left alone. A payload that runs here stays as it is: it is neither applied nor corrected,
-                  and rank, health and switchovers do not move the lead. A suspended standby takes no lead. What keeps two payloads
-                  from running at once is done all the same: whoever was replaced deletes its payload.
+                  Suspends reconciliation. A payload running in this cluster is neither updated nor corrected, and rank,
+                  health and switchovers do not move it. A suspended standby does not become the leader. Split-brain
+                  protection still applies: a leader that has been replaced deletes its payload.
                 type: boolean
             type: object
             x-kubernetes-validations:
-            - message: "apply.kubeConfig cannot change: the payload would stay where it is. Delete the object, which deletes the payload, and create it anew"
+            - message: >-
+                apply.kubeConfig is immutable, because the payload would be left running in the
+                old cluster. To change it, delete and recreate the MultiCluster, which stops the
+                payload there
               rule: "(has(self.apply) && has(self.apply.kubeConfig) ? self.apply.kubeConfig.secretRef.name + '/' + (has(self.apply.kubeConfig.secretRef.key) ? self.apply.kubeConfig.secretRef.key : '') : '') == (has(oldSelf.apply) && has(oldSelf.apply.kubeConfig) ? oldSelf.apply.kubeConfig.secretRef.name + '/' + (has(oldSelf.apply.kubeConfig.secretRef.key) ? oldSelf.apply.kubeConfig.secretRef.key : '') : '')"
-            - message: "with apply.kubeConfig the payload runs in another cluster: give each entry of follow its addresses, and no local"
+            - message: >-
+                with apply.kubeConfig the payload runs in a remote cluster, so each entry of
+                follow must set addresses and must not set local
               rule: "!has(self.follow) || !has(self.apply) || !has(self.apply.kubeConfig) || self.follow.all(f, has(f.addresses) && !has(f.local))"
           status:
             default:
@@ -733,19 +754,22 @@ spec:
               observedGeneration: -1
               ready: false
             description: |-
-              What the daemon of this cluster knows and did. `term`, `epoch`, `vote`, `heldTerm`, `chosen`, `stopping`,
-              `releasedTerm`, `holder`, `callsign`, `member`, `forgotten`, `configuration` and `jobRuns` are its memory across restarts; all else
-              is for people.
+              The state of this member, written by the daemon in this cluster. The daemon restores `term`, `epoch`,
+              `vote`, `heldTerm`, `chosen`, `stopping`, `releasedTerm`, `holder`, `callsign`, `member`, `forgotten`,
+              `configuration` and `jobRuns` after a restart; the other fields are informational.
               
-              Words that a later version may add to (roles, states) are strings here, so that an older daemon can still read them.
+              Roles and states are strings rather than enums, so that an older daemon can read values added by later
+              versions.
             nullable: true
             properties:
               callsign:
-                description: The fleet that the memory in this status is about.
+                description: The fleet that the saved election state belongs to.
                 nullable: true
                 type: string
               chosen:
-                description: "An operator's switchover gave this member the lead that it holds: rank does not move it."
+                description: |-
+                  Whether this member became the leader through an administrator's switchover. If so, there is no
+                  automatic failback to a higher rank.
                 type: boolean
               conditions:
                 description: |-
@@ -801,50 +825,50 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               configuration:
-                description: The fleet configuration stored here.
+                description: The fleet configuration saved by this member.
                 nullable: true
                 properties:
                   failback:
                     description: Automatic or Manual.
                     type: string
                   failbackDelay:
-                    description: How long a better member must have been healthy before it takes the lead back.
+                    description: How long a higher-ranked member must be healthy before it takes leadership back.
                     type: string
                   leaseDuration:
-                    description: "Mode Quorum: for how long a voter promises the lead."
+                    description: "Quorum mode only: how long the leader lease lasts."
                     nullable: true
                     type: string
                   mode:
                     description: Availability or Quorum.
                     type: string
                   pause:
-                    description: An operator stopped everything that moves the lead by itself.
+                    description: Set while an administrator has paused automatic failover and failback.
                     nullable: true
                     properties:
                       reason:
                         default: ""
-                        description: Why.
+                        description: The reason that the administrator gave.
                         type: string
                       sinceMs:
-                        description: Since when, in milliseconds since 1970.
+                        description: When the pause began, in milliseconds since the Unix epoch.
                         format: int64
                         type: integer
                     required:
                     - sinceMs
                     type: object
                   restartGrace:
-                    description: How long a leader whose daemon ended may take to restart.
+                    description: How long to wait for the leader's daemon to restart before failing over.
                     type: string
                   stopGrace:
-                    description: "Mode Quorum: how long a leader's cluster may take to stop the payload once the lease is lost."
+                    description: "Quorum mode only: how long a cluster may take to stop the payload after losing the leader lease."
                     nullable: true
                     type: string
                   version:
-                    description: Its version.
+                    description: The configuration's version.
                     format: int64
                     type: integer
                   voters:
-                    description: "Mode Quorum: whose majority grants the lead."
+                    description: "Quorum mode only: the members whose majority elects the leader."
                     items:
                       type: string
                     type: array
@@ -857,31 +881,33 @@ spec:
                 type: object
               configurationMissing:
                 description: |-
-                  Voters, and members that may lead and are not Down, that have not stored the leader's configuration yet, at most
-                  32. Told by the leader only.
+                  The voters, and eligible members that are not Down, that have not saved the leader's configuration
+                  yet, at most 32. Reported only by the leader.
                 items:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
               epoch:
-                description: The start of this member that wrote last, in milliseconds of the wall clock.
+                description: |-
+                  When the daemon process that last wrote this status started this member, in milliseconds since the
+                  Unix epoch.
                 format: int64
                 nullable: true
                 type: integer
               failedLead:
                 description: |-
-                  That this member gave the lead away because its payload did not serve; absent if it never did, or was
-                  well for an hour since.
+                  Set if this member stepped down because its payload was unavailable. Cleared after it has been healthy
+                  for an hour.
                 nullable: true
                 properties:
                   times:
-                    description: How often in a row.
+                    description: The number of consecutive failures.
                     format: int64
                     type: integer
                   until:
                     description: >-
-                      Until when it is neither a successor nor asks for the lead back; past times
-                      count no more than absent ones.
+                      Until this time the member is not a target for failover or failback. A time in
+                      the past has no effect.
                     format: date-time
                     nullable: true
                     type: string
@@ -889,71 +915,73 @@ spec:
                 - times
                 type: object
               forgotten:
-                description: Members an operator declared gone.
+                description: Members that an administrator declared permanently gone.
                 items:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
               heldTerm:
-                description: The term under which this member leads, or led when it last wrote.
+                description: >-
+                  The term in which this member is the leader, or was when it last wrote this
+                  status.
                 format: int64
                 nullable: true
                 type: integer
               history:
-                description: The last 20 things that happened, oldest first.
+                description: The last 20 events, oldest first.
                 items:
-                  description: One thing that happened.
+                  description: An event in this member's history.
                   properties:
                     message:
-                      description: A sentence.
+                      description: A description of the event.
                       type: string
                     phases:
-                      description: "Of a lead that began: how long it took."
+                      description: "For an election: how long each phase took."
                       nullable: true
                       properties:
                         detectedMs:
-                          description: The failure was known here.
+                          description: This member detected the failure.
                           format: int64
                           nullable: true
                           type: integer
                         electedMs:
-                          description: This member had won the lead.
+                          description: This member won the election.
                           format: int64
                           nullable: true
                           type: integer
                         payloadCreatedMs:
-                          description: All objects of the payload were written.
+                          description: All payload objects were applied.
                           format: int64
                           nullable: true
                           type: integer
                         payloadReadyMs:
-                          description: All of them were ready.
+                          description: All payload objects were ready.
                           format: int64
                           nullable: true
                           type: integer
                         predecessorStoppedMs:
-                          description: The old leader said that its payload is gone.
+                          description: The previous leader reported that its payload was deleted.
                           format: int64
                           nullable: true
                           type: integer
                       type: object
                     reason:
                       description: |-
-                        Of a lead that began: why, in one word. Founded, Regained, Rank, Crash, Silence, Handover, Switchover, Removal,
-                        Unhealthy, Found or Forced.
+                        For an election: why this member became the leader. Founded, Regained, Rank, Crash, Silence, Handover,
+                        Switchover, Removal, Unhealthy, Found or Forced.
                       nullable: true
                       type: string
                     term:
                       default: 0
-                      description: Under which term; 0 if under none.
+                      description: The election term of the event; 0 if it has none.
                       format: int64
                       type: integer
                     time:
-                      description: When.
+                      description: When the event happened.
                       format: date-time
                       type: string
                     type:
-                      description: What, in one word (the reason of the Event).
+                      description: The reason of the corresponding Kubernetes Event.
                       type: string
                   required:
                   - message
@@ -963,17 +991,17 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               holder:
-                description: "The process that serves this member: the uid of its pod, or its host name and process id."
+                description: "The daemon replica that is active for this member: its pod's UID, or its host name and process ID."
                 nullable: true
                 type: string
               inventory:
-                description: What was applied here and is not known to be gone.
+                description: The payload objects that were applied in this cluster and may still exist.
                 items:
-                  description: One object of the payload.
+                  description: An object of the payload.
                   properties:
                     generation:
                       default: 0
-                      description: Its generation when it was last applied; 0 for kinds without one.
+                      description: The object's generation when it was last applied; 0 for kinds without one.
                       format: int64
                       type: integer
                     group:
@@ -989,10 +1017,10 @@ spec:
                       description: Namespace; empty for cluster-scoped objects.
                       type: string
                     state:
-                      description: How it is.
+                      description: Pending, Applied, Ready, Failed or Deleting.
                       type: string
                     uid:
-                      description: Its uid when it was last applied or seen; empty before that.
+                      description: The object's UID when it was last applied or observed; empty before that.
                       type: string
                     version:
                       description: API version without the group.
@@ -1006,20 +1034,20 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               jobRuns:
-                description: >-
-                  The Jobs of this lead that the cluster removes when they are done. Once one is
-                  gone it is not made anew.
+                description: |-
+                  The Jobs with `ttlSecondsAfterFinished` that this leader has created. They are not recreated after the
+                  cluster deletes them.
                 items:
                   description: A Job with a `ttlSecondsAfterFinished`.
                   properties:
                     hash:
-                      description: "The hash of what was applied: an edited Job runs again."
+                      description: The hash of the applied manifest. A Job runs again when this changes.
                       type: string
                     name:
-                      description: Its name.
+                      description: The Job's name.
                       type: string
                     namespace:
-                      description: Its namespace.
+                      description: The Job's namespace.
                       type: string
                   required:
                   - hash
@@ -1030,10 +1058,10 @@ spec:
                 x-kubernetes-list-type: atomic
               kept:
                 description: >-
-                  What stayed here when the payload went, and is taken up again when it comes
-                  back.
+                  The objects that were retained when the payload left this cluster. They are
+                  reused when it returns.
                 items:
-                  description: An object that stayed when the rest of the payload was deleted.
+                  description: An object that was retained when the rest of the payload was deleted.
                   properties:
                     group:
                       description: API group; empty for the core group.
@@ -1049,8 +1077,8 @@ spec:
                       type: string
                     reason:
                       description: |-
-                        Data: it holds data, or other objects live in it. Marked: an annotation says so. Held: its deletion was asked for,
-                        and a finalizer or the API server keeps it; nothing of it runs.
+                        Why it was retained. Data: it holds data or contains other objects. Marked: an annotation asks to keep
+                        it. Held: it was deleted, but a finalizer or the API server is blocking that; it runs no pods.
                       type: string
                   required:
                   - kind
@@ -1060,28 +1088,30 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               lastOrder:
-                description: The answer to the last order that an operator gave through this object.
+                description: >-
+                  The result of the last command that an administrator sent through this
+                  MultiCluster.
                 nullable: true
                 properties:
                   accepted:
-                    description: Whether it is carried out. If not, nothing was changed.
+                    description: Whether the command was accepted. If not, nothing was changed.
                     type: boolean
                   id:
-                    description: What the order had as its id.
+                    description: The command's ID.
                     type: string
                   message:
-                    description: "A sentence: what follows, or what speaks against it."
+                    description: What happens next, or why the command was rejected.
                     type: string
                   target:
-                    description: "A switchover: to whom. Absent if it was refused."
+                    description: The target member of a switchover. Absent if it was rejected.
                     nullable: true
                     type: string
                   time:
-                    description: When.
+                    description: When the command was answered.
                     format: date-time
                     type: string
                   verb:
-                    description: pause, resume, switchover or fleet force-lead.
+                    description: "The command: pause, resume, switchover or fleet force-lead."
                     type: string
                 required:
                 - accepted
@@ -1091,12 +1121,12 @@ spec:
                 - verb
                 type: object
               leadSince:
-                description: Since when this member leads.
+                description: When this member became the leader.
                 format: date-time
                 nullable: true
                 type: string
               leader:
-                description: The member that leads, as far as this one knows.
+                description: The current leader, as far as this member knows.
                 nullable: true
                 type: string
               leaderAddress:
@@ -1105,36 +1135,38 @@ spec:
                 type: string
               leading:
                 default: false
-                description: Whether this member leads.
+                description: Whether this member is the leader.
                 type: boolean
               member:
-                description: "This member's name if it uses its cluster's identity. Absent: the object's name."
+                description: |-
+                  This member's name, if it uses its cluster's identity. If absent, the name is that of the
+                  MultiCluster.
                 nullable: true
                 type: string
               memberCounts:
-                description: How many members there are.
+                description: The number of members in each state.
                 nullable: true
                 properties:
                   alive:
-                    description: Alive.
+                    description: Members that are reachable.
                     format: int64
                     type: integer
                   away:
                     default: 0
-                    description: Away.
+                    description: Members that announced a short absence, such as a restart.
                     format: int64
                     type: integer
                   down:
                     default: 0
-                    description: Down.
+                    description: Members that are considered down.
                     format: int64
                     type: integer
                   summary:
-                    description: Alive out of all that have not left, as in `2/3`.
+                    description: Alive members out of all that have not left, such as `2/3`.
                     type: string
                   suspect:
                     default: 0
-                    description: Suspect.
+                    description: Members that have missed heartbeats and may be down.
                     format: int64
                     type: integer
                 required:
@@ -1142,21 +1174,25 @@ spec:
                 - summary
                 type: object
               members:
-                description: "The other members and this one, at most 32: voters first, then the leader and whoever is not well, then by rank."
+                description: |-
+                  The members of the fleet, including this one. At most 32 are listed: voters take priority, then the
+                  leader and unhealthy members, then higher ranks.
                 items:
-                  description: One member as this one sees it.
+                  description: A member of the fleet, as seen by this one.
                   properties:
                     address:
-                      description: Where it can be reached.
+                      description: The member's advertised address.
                       nullable: true
                       type: string
                     epoch:
-                      description: "Its start, in milliseconds of its wall clock: what an older start of it says is not believed after a restart."
+                      description: |-
+                        When the member last started, in milliseconds since the Unix epoch by its own clock. Used to ignore
+                        messages from its earlier processes after a restart.
                       format: int64
                       nullable: true
                       type: integer
                     name:
-                      description: Its name.
+                      description: The member's name.
                       type: string
                     payloadDiffers:
                       description: |-
@@ -1165,16 +1201,18 @@ spec:
                       nullable: true
                       type: boolean
                     rank:
-                      description: Its rank; absent if it was never heard.
+                      description: The member's rank; absent if it has never been reached.
                       format: int64
                       nullable: true
                       type: integer
                     role:
-                      description: Joining, Standby, Candidate, Leader or Stopping; absent if it was never heard.
+                      description: >-
+                        Joining, Standby, Candidate, Leader or Stopping; absent if the member has never
+                        been reached.
                       nullable: true
                       type: string
                     since:
-                      description: Since when it is in this state.
+                      description: When the member entered this state.
                       format: date-time
                       nullable: true
                       type: string
@@ -1182,7 +1220,7 @@ spec:
                       description: Alive, Suspect, Away, Down or Left.
                       type: string
                     unfit:
-                      description: Why the lead could not be moved to it now. Told by the leader only.
+                      description: Why the member could not take over now. Reported only by the leader.
                       nullable: true
                       type: string
                   required:
@@ -1192,15 +1230,15 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               objectUid:
-                description: >-
-                  The uid of the object that this status was written for. A backup that is
-                  restored gives the status to another one.
+                description: |-
+                  The UID of the MultiCluster that this status was written for. It differs from `metadata.uid` after a
+                  restore from a backup.
                 nullable: true
                 type: string
               observedGeneration:
                 description: >-
-                  The `metadata.generation` this status is about; -1 until a daemon has seen the
-                  object.
+                  The `metadata.generation` that this status describes; -1 until a daemon has
+                  seen the object.
                 format: int64
                 nullable: true
                 type: integer
@@ -1210,14 +1248,16 @@ spec:
                 nullable: true
                 type: integer
               promise:
-                description: "What this member promises as a voter while it has no vote on record, because it lost that: it is silent for a lease."
+                description: |-
+                  Set while this voter has lost its voting record: the lease that it may have granted, and waits out
+                  before voting again.
                 nullable: true
                 properties:
                   leaseDuration:
-                    description: Nobody is granted the lead for so long.
+                    description: How long this voter refuses to elect any member.
                     type: string
                   stopGrace:
-                    description: How long the payload of whoever may have led may run after that.
+                    description: How long a previous leader's payload may keep running after the lease expires.
                     type: string
                 required:
                 - leaseDuration
@@ -1225,10 +1265,10 @@ spec:
                 type: object
               ready:
                 default: false
-                description: Whether all is well with this member (the condition Ready).
+                description: Whether this member is healthy; mirrors the Ready condition.
                 type: boolean
               releasedTerm:
-                description: The term of the lead that this member gave up, until a newer one is known.
+                description: The term in which this member stepped down. Cleared once a newer term is known.
                 format: int64
                 nullable: true
                 type: integer
@@ -1257,51 +1297,51 @@ spec:
                 x-kubernetes-list-type: atomic
               replacedConfiguration:
                 description: |-
-                  The fleet configuration before that one, while this member leads and majorities of both have not stored the new one
-                  yet. It binds as long.
+                  The previous fleet configuration. On the leader it stays in effect until majorities of both the old
+                  and the new voters have saved the new one.
                 nullable: true
                 properties:
                   failback:
                     description: Automatic or Manual.
                     type: string
                   failbackDelay:
-                    description: How long a better member must have been healthy before it takes the lead back.
+                    description: How long a higher-ranked member must be healthy before it takes leadership back.
                     type: string
                   leaseDuration:
-                    description: "Mode Quorum: for how long a voter promises the lead."
+                    description: "Quorum mode only: how long the leader lease lasts."
                     nullable: true
                     type: string
                   mode:
                     description: Availability or Quorum.
                     type: string
                   pause:
-                    description: An operator stopped everything that moves the lead by itself.
+                    description: Set while an administrator has paused automatic failover and failback.
                     nullable: true
                     properties:
                       reason:
                         default: ""
-                        description: Why.
+                        description: The reason that the administrator gave.
                         type: string
                       sinceMs:
-                        description: Since when, in milliseconds since 1970.
+                        description: When the pause began, in milliseconds since the Unix epoch.
                         format: int64
                         type: integer
                     required:
                     - sinceMs
                     type: object
                   restartGrace:
-                    description: How long a leader whose daemon ended may take to restart.
+                    description: How long to wait for the leader's daemon to restart before failing over.
                     type: string
                   stopGrace:
-                    description: "Mode Quorum: how long a leader's cluster may take to stop the payload once the lease is lost."
+                    description: "Quorum mode only: how long a cluster may take to stop the payload after losing the leader lease."
                     nullable: true
                     type: string
                   version:
-                    description: Its version.
+                    description: The configuration's version.
                     format: int64
                     type: integer
                   voters:
-                    description: "Mode Quorum: whose majority grants the lead."
+                    description: "Quorum mode only: the members whose majority elects the leader."
                     items:
                       type: string
                     type: array
@@ -1317,34 +1357,34 @@ spec:
                 nullable: true
                 type: string
               serving:
-                description: >-
-                  What has served under this member's lead, and when the lead moves. Absent on a
+                description: |-
+                  The payload's availability since this member became the leader, and any pending failover. Absent on a
                   standby.
                 nullable: true
                 properties:
                   failedIn:
                     description: |-
-                      The member that handed the lead over because this revision did not serve there. Cleared by an edit, or once the
-                      payload serves steadily.
+                      The member that handed over leadership because this revision did not become available there. Cleared
+                      by an edit, or once the payload is steadily available.
                     nullable: true
                     type: string
                   moveAt:
                     description: >-
-                      When the lead moves unless the payload serves again. Absent if no move is
-                      pending.
+                      When the payload fails over unless it becomes available again. Absent if no
+                      failover is pending.
                     format: date-time
                     nullable: true
                     type: string
                   phase:
                     default: ""
                     description: |-
-                      Applying: the payload was never applied in full under this lead. Starting: it has not served steadily yet. Settled:
-                      it has.
+                      Applying: this leader has not applied the whole payload yet. Starting: the payload has not been
+                      steadily available yet. Settled: it has.
                     type: string
                   workloads:
                     description: The long-running workloads and custom resources, at most 1,000.
                     items:
-                      description: Whether a workload has served since its last edit.
+                      description: Whether a workload has been available since its last edit.
                       properties:
                         object:
                           description: Kind, namespace and name.
@@ -1355,8 +1395,9 @@ spec:
                           type: string
                         state:
                           description: |-
-                            Edited: it has not served since its last edit. Unproven: it has, but briefly or with old pods only. New: it is not
-                            known to have served anywhere. Proven: it has served, here or under an earlier leader.
+                            Edited: not available since its last edit. Unproven: available only briefly, or only with old pods.
+                            New: not known to have been available in any cluster. Proven: has been available, here or under an
+                            earlier leader.
                           type: string
                       required:
                       - object
@@ -1371,21 +1412,21 @@ spec:
                 nullable: true
                 type: integer
               term:
-                description: The highest term this member has seen.
+                description: The highest election term that this member has seen.
                 format: int64
                 nullable: true
                 type: integer
               unfenced:
                 description: |-
-                  Mode Quorum: a leader that was lost while it could not stop its payload. Nobody is promoted beside that without a
-                  fence or an operator's word.
+                  Quorum mode only: a leader that became unreachable while it was unable to stop its payload. No member
+                  takes over until a hook fences it or an administrator forces a new leader.
                 nullable: true
                 properties:
                   member:
-                    description: Who led.
+                    description: The member's name.
                     type: string
                   term:
-                    description: Its term.
+                    description: The term in which it was the leader.
                     format: int64
                     type: integer
                 required:
@@ -1394,31 +1435,31 @@ spec:
                 type: object
               unpromoted:
                 description: |-
-                  What of the payload is here was left by an earlier lead, and the hook `beforePromote` has yet to succeed for the
-                  present one.
+                  Whether the payload objects in this cluster are left from an earlier term and the `beforePromote` hook
+                  has not succeeded yet in the current one.
                 type: boolean
               vote:
-                description: The highest term this member granted.
+                description: This member's vote in the highest term in which it has voted.
                 nullable: true
                 properties:
                   candidate:
-                    description: Who got it.
+                    description: The member that received the vote.
                     type: string
                   configVersion:
                     default: 0
-                    description: The configuration that was stored here then.
+                    description: The version of the fleet configuration that this member had when it voted.
                     format: int64
                     type: integer
                   leaseDuration:
-                    description: "Mode Quorum: nobody else is elected for so long after each renewal."
+                    description: "Quorum mode only: how long this voter refuses to elect another member after each lease renewal."
                     nullable: true
                     type: string
                   stopGrace:
-                    description: "Mode Quorum: how long the leader's payload may run after that."
+                    description: "Quorum mode only: how long the leader's payload may keep running after the lease expires."
                     nullable: true
                     type: string
                   term:
-                    description: The term.
+                    description: The election term.
                     format: int64
                     type: integer
                 required:
@@ -1444,16 +1485,19 @@ spec:
                 x-kubernetes-list-type: atomic
               worstCaseFailoverSeconds:
                 description: |-
-                  How long nobody leads at the most if the leader fails now, by the settings in force and as the fleet is. Absent if
-                  nobody could take over, or no majority of the voters would be left to grant it.
+                  The longest time that the fleet would have no leader if the leader failed now, given the current
+                  settings and members. Absent if no member could take over, or if no majority of the voters would
+                  remain.
                 nullable: true
                 properties:
                   announcedRestart:
-                    description: It announced a restart, as for an upgrade, and does not come back.
+                    description: >-
+                      If the leader announces a restart, for example for an upgrade, and does not
+                      come back.
                     format: int64
                     type: integer
                   crash:
-                    description: The leader's daemon or cluster is suddenly gone.
+                    description: If the leader's daemon or cluster fails without warning.
                     format: int64
                     type: integer
                 required:
@@ -1466,7 +1510,11 @@ spec:
         title: MultiCluster
         type: object
         x-kubernetes-validations:
-        - message: "spec.callsign and the payload cannot change together: that would replace the application that this MultiCluster serves. Give a second application another name or namespace. To replace this one, delete the object first, or make the two changes one after the other"
+        - message: >-
+            spec.callsign and the payload cannot be changed in the same update, because
+            that would replace the application that this MultiCluster runs. Give a second
+            application its own name or namespace. To replace this one, make the two changes
+            separately, or delete the MultiCluster first
           rule: "!has(self.spec) || !has(oldSelf.spec) || !has(oldSelf.status) || !has(oldSelf.status.callsign) || !has(oldSelf.status.term) || oldSelf.status.term == 0 || (has(self.spec.callsign) ? self.spec.callsign : '') in [oldSelf.status.callsign, has(oldSelf.spec.callsign) ? oldSelf.spec.callsign : ''] || ((has(self.spec.payload) ? self.spec.payload : '') == (has(oldSelf.spec.payload) ? oldSelf.spec.payload : '') && (has(self.spec.payloadFrom) ? has(oldSelf.spec.payloadFrom) && self.spec.payloadFrom == oldSelf.spec.payloadFrom : !has(oldSelf.spec.payloadFrom)))"
     served: true
     storage: true

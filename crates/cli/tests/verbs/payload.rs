@@ -112,7 +112,7 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
             "{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {a: 'b c'}}",
             "data.a: is not valid: expected base64",
         ),
-        (&multicluster("a", "  payloadFrom: [{}]\n"), "spec.payloadFrom[0]: give exactly one of"),
+        (&multicluster("a", "  payloadFrom: [{}]\n"), "spec.payloadFrom[0]: set exactly one of"),
     ];
     let mut unexpected = String::new();
     for (yaml, expected) in wrong {

@@ -60,8 +60,9 @@ pub(crate) async fn follow(context: Arc<Context>) {
                 Some(403) => {
                     known.remove(kind);
                     if !std::mem::replace(&mut has_warned, true) {
-                        warn!(%error, "no permission to watch webhooks, policies and roles, so each member in mode \
-                                       Quorum tries its stop every 10 s: apply the current deploy/rbac.yaml");
+                        warn!(%error, "missing RBAC permission to watch webhooks, admission policies and \
+                            roles, so each member in Quorum mode polls every 10 s whether it could stop \
+                            its payload: apply the current deploy/rbac.yaml");
                     }
                 }
                 // The watch resumes where it was, or lists again.

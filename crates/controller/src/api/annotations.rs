@@ -45,7 +45,7 @@ pub(crate) struct Annotation {
 pub(crate) fn priority(object: &MultiCluster) -> Result<i32, String> {
     let Some(value) = object.annotations().get(PRIORITY_ANNOTATION) else { return Ok(0) };
     value.trim().parse().map_err(|error| {
-        format!("{PRIORITY_ANNOTATION} is ignored: {error}; give an integer, such as \"100\"")
+        format!("annotation {PRIORITY_ANNOTATION} is ignored: {error}; set it to an integer, such as \"100\"")
     })
 }
 

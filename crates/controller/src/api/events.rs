@@ -57,7 +57,7 @@ impl Publisher {
             while let Some(notice) = notices.recv().await {
                 let (event, _seat) = (event(&notice), caller.seat(Urgency::Report).await);
                 if let Err(error) = caller.retrying(Verb::Create, || recorder.publish(&event, &about)).await {
-                    debug!(reason = notice.reason, %error, "event not published");
+                    debug!(reason = notice.reason, %error, "cannot publish an Event");
                 }
             }
         });
@@ -67,7 +67,7 @@ impl Publisher {
     /// Publishes, or drops the notice if the queue is full: the history in the status keeps what matters.
     pub(crate) fn publish(&self, notice: Notice) {
         if let Err(error) = self.queue.try_send(notice) {
-            debug!(%error, "event dropped");
+            debug!(%error, "dropped an Event: the queue is full or closed");
         }
     }
 }
@@ -117,7 +117,7 @@ impl Throttle {
             seen.said = now;
             return Some(match std::mem::take(&mut seen.since) {
                 0 => sentence.to_owned(),
-                more => format!("{sentence} ({more} more like this since the last such event)"),
+                more => format!("{sentence} ({more} similar events since the last one)"),
             });
         }
         if self.seen.len() >= MAX_KEYS {
@@ -143,7 +143,7 @@ mod tests {
         }
         assert_eq!(throttle.sentence("expired", "old", start), Some("old".into()));
         let again = throttle.sentence("tls", "no", start + REPEAT_AFTER).unwrap();
-        assert!(again.contains("299 more"), "{again}");
+        assert!(again.contains("299 similar events"), "{again}");
     }
 
     #[tokio::test(start_paused = true)]

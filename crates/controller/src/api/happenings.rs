@@ -69,7 +69,7 @@ impl Teller {
     /// Tells it; dropped if nobody listens fast enough.
     pub(crate) fn tell(&self, happening: Happening) {
         if self.0.try_send(happening).is_err() {
-            debug!("a happening was dropped");
+            debug!("dropped an event before it reached the history: the queue is full or closed");
         }
     }
 }
@@ -94,22 +94,25 @@ pub(crate) fn of_node(event: &NodeEvent, own: &MemberName) -> Option<Happening> 
         }
         NodeEvent::NameInUse => {
             let note = format!(
-                "another process that calls itself {own} is alive in this fleet: nothing is written until it is gone; \
-                 give one of the two MultiClusters another name, and that a certificate: {}",
+                "duplicate member name: another running daemon in this fleet is also named {own}, so \
+                 this member makes no changes until it is gone. Recreate one of the two MultiClusters \
+                 under a new name, and issue a certificate for that name: {}",
                 certificate_for_new_name("CALLSIGN")
             );
             Some(Happening::warning("NameInUse", note).throttled("name-in-use".into()))
         }
         NodeEvent::Froze(missed) => {
             let note = format!(
-                "this process did not run for {}: asking who leads before anything is written",
+                "the daemon froze for {}; checking which member is the leader before making any changes",
                 format_duration(*missed)
             );
             Some(Happening::warning("Paused", note).throttled("paused".into()))
         }
         NodeEvent::StoreFailed(error) => {
-            let note =
-                format!("cannot store what must be durable, so nothing that depends on it happens: {error}");
+            let note = format!(
+                "cannot save the election state, so votes and leadership changes that depend on it \
+                    are on hold: {error}"
+            );
             Some(Happening::warning("StoreFailed", note).event_only().throttled("store".into()))
         }
     }
@@ -124,20 +127,24 @@ fn of_member(
     let (notice, history) = match (from, to) {
         (_, State::Down) => {
             let how = match evidence {
-                Some(Evidence::Exit) => "its process ended while its host lives",
-                Some(Evidence::Silence) | None => "nothing is heard of it",
+                Some(Evidence::Exit) => "its daemon exited, but its host is still reachable",
+                Some(Evidence::Silence) | None => "its heartbeats timed out",
             };
             (Notice::warning("MemberDown", format!("{member} is down: {how}")), true)
         }
         (_, State::Left) => (Notice::normal("MemberLeft", format!("{member} left the fleet")), true),
-        (_, State::Away) => {
-            (Notice::normal("MemberAway", format!("{member} announced an absence, as for a restart")), false)
-        }
+        (_, State::Away) => (
+            Notice::normal(
+                "MemberAway",
+                format!("{member} announced that it will be offline briefly, for example to restart"),
+            ),
+            false,
+        ),
         (Some(State::Down), State::Alive) => {
-            (Notice::normal("MemberBack", format!("{member} is back")), true)
+            (Notice::normal("MemberBack", format!("{member} is reachable again")), true)
         }
         (Some(State::Left), State::Alive) => {
-            let note = format!("{member} is a member again; it had left, or been forgotten");
+            let note = format!("{member} rejoined the fleet after it had left or been removed (forgotten)");
             (Notice::normal("MemberBack", note), true)
         }
         (None, State::Alive) => (Notice::normal("MemberJoined", format!("{member} joined the fleet")), false),
@@ -155,12 +162,12 @@ fn of_election(event: &ElectionEvent, own: &MemberName) -> Option<Happening> {
             return Some(Happening { lead: Some(ascent.clone()), ..Happening::new(notice).under(*term) });
         }
         ElectionEvent::LeaderChanged { leader: Some(leader), term } if leader != own => {
-            (Notice::normal("LeaderChanged", format!("{leader} leads under term {term}")), *term)
+            (Notice::normal("LeaderChanged", format!("{leader} is the leader in term {term}")), *term)
         }
         ElectionEvent::RoleChanged { from: Role::Stopping, to: Role::Standby, term } => (
             Notice::normal(
                 "SteppedDown",
-                format!("{own} gave up the lead of term {term}; its payload is gone"),
+                format!("{own} stepped down as leader of term {term}; its payload has been deleted"),
             ),
             *term,
         ),
@@ -173,51 +180,56 @@ fn of_election(event: &ElectionEvent, own: &MemberName) -> Option<Happening> {
         }
         ElectionEvent::ClaimFailed { term, by, refusal } => {
             let why = refusal.map_or_else(
-                || "did not answer".into(),
-                |refusal| format!("refused, because {}", because(refusal)),
+                || "did not respond".into(),
+                |refusal| format!("refused its vote because {}", because(refusal)),
             );
-            let note = format!("{own} asked for the lead under term {term} and did not get it: {by} {why}");
+            let note = format!("{own} was not elected leader for term {term}: {by} {why}");
             let notice = Notice::normal("ClaimFailed", note);
             return Some(Happening::new(notice).under(*term).throttled(format!("claim/{by}")));
         }
         ElectionEvent::SwitchoverAccepted { term, to, reason } => {
-            let note = format!("{own} hands the lead of term {term} over to {to} ({})", reason.as_str());
+            let note =
+                format!("{own} is handing over leadership of term {term} to {to} ({})", reason.as_str());
             (Notice::normal("HandingOver", note), *term)
         }
         ElectionEvent::SwitchoverRefused { to, reason, because } => {
             let to = to.as_ref().map_or("another member".to_owned(), ToString::to_string);
             let because = reasons::switchover(because);
-            let note = format!("the lead is not handed over to {to} ({}): {because}", reason.as_str());
+            let note = format!("cannot hand over leadership to {to} ({}): {because}", reason.as_str());
             return Some(Happening::warning("HandOverRefused", note).event_only());
         }
         ElectionEvent::Preflight(_) => return None,
         ElectionEvent::HandoverFailed { term, because: because @ CalledOff::NotTaken(_) } => {
             let because = reasons::called_off(because);
             let note = format!(
-                "{own} stopped its payload and released term {term}, but {because}: the lead is open for election"
+                "{own} stopped its payload and stepped down from term {term}, but {because}; any \
+                 eligible member can now be elected"
             );
             (Notice::warning("HandoverFailed", note), *term)
         }
         ElectionEvent::HandoverFailed { term, because } => {
             let because = reasons::called_off(because);
-            let note = format!("handover did not happen, {own} keeps term {term}: {because}");
+            let note = format!("handover failed, so {own} remains the leader in term {term}: {because}");
             (Notice::warning("HandoverFailed", note), *term)
         }
         ElectionEvent::PauseChanged { pause: Some(pause) } => {
             let note = format!(
-                "an operator paused the fleet ({}): nothing moves the lead by itself until: flagship resume",
+                "an administrator paused the fleet ({}), so automatic failover and failback are off. To \
+                 turn them back on: flagship resume",
                 pause.reason
             );
             (Notice::warning("FleetPaused", note), Term::NONE)
         }
-        ElectionEvent::PauseChanged { pause: None } => {
-            (Notice::normal("FleetResumed", "the fleet is not paused any more"), Term::NONE)
-        }
+        ElectionEvent::PauseChanged { pause: None } => (
+            Notice::normal("FleetResumed", "the fleet was resumed; automatic failover is on again"),
+            Term::NONE,
+        ),
         ElectionEvent::Forcing { term, stopped } => {
             let names = reasons::join(stopped, ", ");
             let note = format!(
-                "an operator has {own} lead under term {term} without the grants of others; stopped by his word: {}",
-                if names.is_empty() { "nobody" } else { &names }
+                "an administrator is forcing {own} to become the leader in term {term} without an \
+                 election; members declared stopped: {}",
+                if names.is_empty() { "none" } else { &names }
             );
             (Notice::warning("ForcingLead", note), *term)
         }
@@ -225,13 +237,14 @@ fn of_election(event: &ElectionEvent, own: &MemberName) -> Option<Happening> {
         ElectionEvent::ForceRefused { because } => (not_done(&reasons::force(because)), Term::NONE),
         ElectionEvent::SplitSeen { other, term } => {
             let note = format!(
-                "{other} leads too, under term {term}, after a partition: one of the two gives up its payload now"
+                "split brain after a network partition: {other} is also a leader, in term {term}; one of \
+                 the two now steps down and stops its payload"
             );
             (Notice::warning("SplitBrain", note), *term)
         }
         ElectionEvent::ConfigAdopted(config) => {
             let mode = election_mode(config);
-            let note = format!("fleet configuration {} is in force here: {mode}", config.version);
+            let note = format!("this member now uses fleet configuration version {}: {mode}", config.version);
             return Some(Happening::normal("ConfigAdopted", note).event_only());
         }
     };
@@ -239,35 +252,38 @@ fn of_election(event: &ElectionEvent, own: &MemberName) -> Option<Happening> {
 }
 
 fn not_done(because: &str) -> Notice {
-    Notice::warning("OrderRefused", format!("an operator's order was not carried out: {because}"))
+    Notice::warning("OrderRefused", format!("an administrator's command was rejected: {because}"))
 }
 
 /// The mode, and who votes.
 pub(crate) fn election_mode(config: &FleetConfig) -> String {
     match config.mode {
-        Mode::Availability => "mode Availability".to_owned(),
+        Mode::Availability => "Availability mode".to_owned(),
         Mode::Quorum => {
             let voters = reasons::join(&config.voters, ", ");
-            format!("mode Quorum, voters {voters}")
+            format!("Quorum mode with voters {voters}")
         }
     }
 }
 
 /// How a lead began.
 fn elected(own: &MemberName, ascent: &Ascent) -> String {
-    let former = ascent.predecessor.as_ref().map_or_else(|| "the leader".to_owned(), ToString::to_string);
+    let former =
+        ascent.predecessor.as_ref().map_or_else(|| "the previous leader".to_owned(), ToString::to_string);
     let why = match ascent.reason {
-        AscentReason::Founding => "nobody led before".to_owned(),
-        AscentReason::Regained => "it had lost the lead, and nobody else had it since".to_owned(),
-        AscentReason::Crash => format!("the process of {former} ended"),
-        AscentReason::Silence => format!("nothing was heard of {former} any more"),
-        AscentReason::Rank => format!("{former} gave way to the higher rank"),
-        AscentReason::Switchover => format!("an operator moved the lead from {former}"),
-        AscentReason::Unhealthy => format!("the payload of {former} was not ready in time"),
-        AscentReason::Removal => format!("{former} was removed"),
-        AscentReason::Handover => format!("{former} handed the lead over"),
-        AscentReason::Found => "its payload was found running here".to_owned(),
-        AscentReason::Forced => "an operator forced it".to_owned(),
+        AscentReason::Founding => "the fleet had no leader before".to_owned(),
+        AscentReason::Regained => {
+            "it had lost leadership, and no other member took over in the meantime".to_owned()
+        }
+        AscentReason::Crash => format!("the daemon of {former} exited"),
+        AscentReason::Silence => format!("{former} became unreachable"),
+        AscentReason::Rank => format!("{former} handed over to this higher-ranked member"),
+        AscentReason::Switchover => format!("an administrator requested a switchover from {former}"),
+        AscentReason::Unhealthy => format!("the payload in {former} did not become ready in time"),
+        AscentReason::Removal => format!("{former} was removed from the fleet"),
+        AscentReason::Handover => format!("{former} handed over leadership"),
+        AscentReason::Found => "the payload was already running in this cluster".to_owned(),
+        AscentReason::Forced => "an administrator forced it to lead".to_owned(),
     };
     let Phases { detected, predecessor_stopped, elected } = ascent.phases;
     let reached =
@@ -276,7 +292,10 @@ fn elected(own: &MemberName, ascent: &Ascent) -> String {
         .into_iter()
         .filter_map(|(what, after)| Some(format!("{what} after {}", format_duration(after?))));
     let (term, reason) = (ascent.term, ascent.reason.as_str());
-    format!("{own} leads under term {term} ({reason}): {why}; {}", reached.collect::<Vec<_>>().join(", "))
+    format!(
+        "{own} became the leader in term {term} ({reason}): {why}; {}",
+        reached.collect::<Vec<_>>().join(", ")
+    )
 }
 
 /// For the status.
@@ -298,25 +317,26 @@ pub(crate) fn whole_ms(duration: Duration) -> i64 {
 fn because(refusal: Refusal) -> String {
     match refusal {
         Refusal::LeaderAlive { beat_age } => {
-            format!("it heard the leader {} before", format_duration(beat_age))
+            format!("it received a heartbeat from the leader {} ago", format_duration(beat_age))
         }
-        Refusal::Granted { term } => format!("it granted term {term} already"),
+        Refusal::Granted { term } => format!("it has already voted in term {term}"),
         Refusal::RestartGrace => "the leader's daemon may be restarting or changing replicas".into(),
-        Refusal::BetterCandidate => "it is the better candidate and asks itself".into(),
-        Refusal::ReservedForSuccessor => "the lead was released to somebody else".into(),
-        Refusal::Leading => "it leads itself".into(),
-        Refusal::NoRecord => "it has no voter record and may not vote yet".into(),
-        Refusal::TermJump => "the term is too far ahead to be true".into(),
-        Refusal::Leased => "it promised the lead to another, and that promise still runs".into(),
-        Refusal::OldConfig => "it has stored another fleet configuration than the candidate's".into(),
-        Refusal::NoVoter => "it is no voter under the candidate's fleet configuration".into(),
+        Refusal::BetterCandidate => "it is a better candidate and is running for leader itself".into(),
+        Refusal::ReservedForSuccessor => "leadership is being handed over to another member".into(),
+        Refusal::Leading => "it is the leader itself".into(),
+        Refusal::NoRecord => "it has no voting record and cannot vote yet".into(),
+        Refusal::TermJump => "the requested term is implausibly far ahead of its own".into(),
+        Refusal::Leased => "it granted another member a leader lease that has not expired".into(),
+        Refusal::OldConfig => "its fleet configuration differs from the candidate's".into(),
+        Refusal::NoVoter => "it is not a voter in the candidate's fleet configuration".into(),
     }
 }
 
 /// What makes a certificate for a member that is given another name.
 pub(crate) fn certificate_for_new_name(callsign: &str) -> String {
     format!(
-        "flagship pki add-member --fleet {callsign} --member NEW-NAME --out DIR; DIR is where the fleet's ca.key is kept"
+        "flagship pki add-member --fleet {callsign} --member NEW-NAME --out DIR; DIR is the directory \
+         with the fleet's ca.key"
     )
 }
 
@@ -333,24 +353,29 @@ fn of_refusal(refusal: &LinkRefusal) -> Happening {
 
 /// A restarted leader goes on.
 pub(crate) fn resumed(term: Term) -> Happening {
-    let note = format!("this member goes on leading under term {term}; its payload was not touched");
+    let note = format!("this member resumed as the leader in term {term}; its payload was not touched");
     Happening::normal("Resumed", note).under(term)
 }
 
 /// A stop begins.
 pub(crate) fn stopping(term: Term, reason: ResignReason) -> Happening {
     let why = match reason {
-        ResignReason::Superseded => "a newer leader exists",
-        ResignReason::Handover => "a better member takes over",
-        ResignReason::Switchover => "an operator moves the lead to another member",
-        ResignReason::Unhealthy => "it was not ready in time, and another member is healthy",
+        ResignReason::Superseded => "another member has replaced this one as the leader",
+        ResignReason::Handover => "a higher-ranked member is taking over",
+        ResignReason::Switchover => "an administrator requested a switchover to another member",
+        ResignReason::Unhealthy => "the payload did not become ready in time, and another member is healthy",
         ResignReason::NotCandidate => {
-            "it is drained, its spec.candidate is false or a gate stayed closed, and another member is fit"
+            "this member is drained, has spec.candidate set to false, or has a failing health gate, and \
+             another member can take over"
         }
-        ResignReason::Removal => "this MultiCluster is being deleted or leaves the fleet",
-        ResignReason::Operator => "the daemon is to end, and nobody else here goes on",
-        ResignReason::Unfinished => "an earlier process had begun to",
-        ResignReason::LeaseLost => "a majority of the voters did not renew its lease in time",
+        ResignReason::Removal => "this MultiCluster is being deleted or is leaving the fleet",
+        ResignReason::Operator => {
+            "the daemon is shutting down and no other replica in this cluster is taking over"
+        }
+        ResignReason::Unfinished => "a previous daemon process had started to delete it",
+        ResignReason::LeaseLost => {
+            "a majority of the voters did not renew this member's leader lease in time"
+        }
     };
     let note = format!("deleting the payload of term {term} ({}): {why}", reason.as_str());
     Happening::normal("Stopping", note).under(term)
@@ -372,7 +397,8 @@ mod tests {
         let happening = of_node(&NodeEvent::Election(event), &name("newyork")).unwrap();
         assert_eq!(
             happening.notice.note,
-            "newyork leads under term 7 (Crash): the process of sheffield ended; detected after 900ms, elected after 1.2s"
+            "newyork became the leader in term 7 (Crash): the daemon of sheffield exited; detected after 900ms, \
+             elected after 1.2s"
         );
         assert!(happening.history && happening.throttle.is_none());
         let phases = phases_of(&happening.lead.unwrap().phases);
@@ -399,11 +425,12 @@ mod tests {
         let told = note(ascended(AscentReason::Switchover, Some("sheffield"), phases));
         assert_eq!(
             told,
-            "newyork leads under term 7 (Switchover): an operator moved the lead from sheffield; predecessor stopped after \
-             700ms, elected after 750ms"
+            "newyork became the leader in term 7 (Switchover): an administrator requested a switchover from \
+             sheffield; predecessor stopped after 700ms, elected after 750ms"
         );
         assert!(
-            note(ascended(AscentReason::Founding, None, phases)).contains("(Founded): nobody led before")
+            note(ascended(AscentReason::Founding, None, phases))
+                .contains("(Founded): the fleet had no leader before")
         );
     }
 
@@ -427,7 +454,7 @@ mod tests {
             let told = note(ElectionEvent::ClaimFailed { term, by, refusal: Some(refusal) });
             let word = format!("{refusal:?}");
             let word = word.split(' ').next().unwrap();
-            assert!(told.contains("sheffield refused, because ") && !told.contains(word), "{told}");
+            assert!(told.contains("sheffield refused its vote because ") && !told.contains(word), "{told}");
             assert!(!told.contains(['{', '(']), "{told}");
         }
     }
@@ -462,8 +489,8 @@ mod tests {
     fn who_comes_back_is_told_also_after_it_was_forgotten() {
         let own = name("newyork");
         for (from, told) in [
-            (State::Down, "sheffield is back"),
-            (State::Left, "sheffield is a member again; it had left, or been forgotten"),
+            (State::Down, "sheffield is reachable again"),
+            (State::Left, "sheffield rejoined the fleet after it had left or been removed (forgotten)"),
         ] {
             let (member, to) = (name("sheffield"), State::Alive);
             let event = NodeEvent::Member { member, from: Some(from), to, evidence: None };

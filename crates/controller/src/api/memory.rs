@@ -56,7 +56,7 @@ pub(crate) fn restore(
         if is_new && term.or(held).or(stopping).is_none() {
             return Ok(None);
         }
-        let message = "is missing, though the terms or the vote that are stored with it are there";
+        let message = "is missing, although the status contains a term or a vote that requires it";
         return Err(FieldError::new("status.configuration", message));
     };
     let replaced = status.replaced_configuration.as_ref();
@@ -89,15 +89,14 @@ pub(crate) fn restore(
 
 fn stored_term(path: &str, number: Option<i64>) -> Result<Option<Term>, FieldError> {
     let Some(number) = number else { return Ok(None) };
-    let number = u64::try_from(number).map_err(|_| {
-        FieldError::new(path, format!("is {number}: a term from 1 is expected, or 0 for none"))
-    })?;
+    let number = u64::try_from(number)
+        .map_err(|_| FieldError::new(path, format!("is {number}: must be a positive term, or 0 for none")))?;
     Ok((number > 0).then_some(Term(number)))
 }
 
 fn stored_vote(vote: &VoteStatus) -> Result<Vote, FieldError> {
     let term = stored_term("status.vote.term", Some(vote.term))?;
-    let term = term.ok_or_else(|| FieldError::new("status.vote.term", "is 0: a term from 1 is expected"))?;
+    let term = term.ok_or_else(|| FieldError::new("status.vote.term", "is 0: must be a positive term"))?;
     let candidate = MemberName::new(&vote.candidate);
     let candidate = candidate.map_err(|error| FieldError::new("status.vote.candidate", error))?;
     Ok(Vote { term, candidate })
@@ -106,7 +105,7 @@ fn stored_vote(vote: &VoteStatus) -> Result<Vote, FieldError> {
 fn stored_unfenced(lead: &UnfencedLead) -> Result<Vote, FieldError> {
     let term = stored_term("status.unfenced.term", Some(lead.term))?;
     let term =
-        term.ok_or_else(|| FieldError::new("status.unfenced.term", "is 0: a term from 1 is expected"))?;
+        term.ok_or_else(|| FieldError::new("status.unfenced.term", "is 0: must be a positive term"))?;
     let candidate = MemberName::new(&lead.member);
     let candidate = candidate.map_err(|error| FieldError::new("status.unfenced.member", error))?;
     Ok(Vote { term, candidate })
@@ -123,7 +122,7 @@ fn stored_promise(
         Ok(time.min(flagship_types::FleetConfig::LONGEST))
     };
     let missing = |field: &str, beside: &str| {
-        Err(FieldError::new(format!("{path}.{field}"), format!("is missing beside {beside}")))
+        Err(FieldError::new(format!("{path}.{field}"), format!("is required when {beside} is set")))
     };
     match (lease, stop_grace) {
         (Some(lease), Some(stop_grace)) => Ok(Some(Promise {

@@ -10,7 +10,7 @@ use flagship_types::{MemberName, format_duration};
 /// the daemon, too.
 pub(crate) const CANNOT_STOP: &str = "CannotStop";
 
-const UNSURE: &str = "this member is not sure of its own lead yet; try again in a moment";
+const UNSURE: &str = "this member has not confirmed its own leadership yet; retry in a moment";
 const NOT_PAUSED: &str = "the fleet is not paused";
 
 /// Why an operator's order is not carried out.
@@ -19,7 +19,9 @@ pub(crate) fn order(refused: &OrderRefused) -> String {
         OrderRefused::Pause(because) => pause(because),
         OrderRefused::Switchover(because) => switchover(because),
         OrderRefused::ForceLead(because) => force(because),
-        OrderRefused::NodeEnded => "this member's node ended meanwhile; try again".into(),
+        OrderRefused::NodeEnded => {
+            "this member stopped or restarted while handling the command; retry".into()
+        }
     }
 }
 
@@ -29,13 +31,16 @@ pub(crate) fn pause(because: &NoPause) -> String {
         NoPause::Unsure => UNSURE.into(),
         NoPause::NotPaused => NOT_PAUSED.into(),
         NoPause::NoVersionLeft => {
-            "the fleet configuration was changed too often under this term; a switchover begins a new one"
+            "the fleet configuration has been changed too many times in this term; run a switchover to \
+             start a new term"
                 .into()
         }
-        NoPause::StopsAlready => "this member is giving up the lead; tell its successor".into(),
-        NoPause::LedBy(leader) => format!("{leader} leads, or may, and not this member: tell {leader}"),
-        NoPause::NobodyLeads => "nobody leads, so nobody can pause the fleet".into(),
-        NoPause::NoCandidate => "nobody leads, and this member is no candidate".into(),
+        NoPause::StopsAlready => "this member is stepping down; send the command to the next leader".into(),
+        NoPause::LedBy(leader) => format!(
+            "this member is not the leader; send the command to {leader}, which is or may be the leader"
+        ),
+        NoPause::NobodyLeads => "the fleet has no leader, and only a leader can pause it".into(),
+        NoPause::NoCandidate => "the fleet has no leader, and this member is not eligible to lead".into(),
     }
 }
 
@@ -43,21 +48,24 @@ pub(crate) fn pause(because: &NoPause) -> String {
 pub(crate) fn switchover(because: &NoSwitchover) -> String {
     match because {
         NoSwitchover::WrongReason(reason) => {
-            format!("the lead is not handed over for the reason {}", reason.as_str())
+            format!("{} is not a valid reason for a handover", reason.as_str())
         }
-        NoSwitchover::StopsAlready => "this member is giving up the lead already".into(),
-        NoSwitchover::NotLeader(None) => "this member does not lead; nobody is known to".into(),
-        NoSwitchover::NotLeader(Some(leader)) => format!("this member does not lead; {leader} does"),
+        NoSwitchover::StopsAlready => "this member is already stepping down".into(),
+        NoSwitchover::NotLeader(None) => "this member is not the leader, and no leader is known".into(),
+        NoSwitchover::NotLeader(Some(leader)) => format!("this member is not the leader; {leader} is"),
         NoSwitchover::Unsure => UNSURE.into(),
         NoSwitchover::ApiAway => {
-            "this member's API server does not answer, or refuses what a stop needs".into()
+            "this member's API server is unreachable or rejects the requests needed to stop the payload"
+                .into()
         }
         NoSwitchover::Suspended => {
-            "this member's object is suspended (spec.suspend), so its payload is left alone".into()
+            "this MultiCluster is suspended (spec.suspend), so its payload cannot be moved".into()
         }
         NoSwitchover::Paused(reason) => paused(reason),
-        NoSwitchover::TooSoon => "the last handover failed, and the wait after it is not over".into(),
-        NoSwitchover::LeadsAlready(name) => format!("{name} leads already"),
+        NoSwitchover::TooSoon => {
+            "the last handover failed, and the backoff before the next attempt has not expired".into()
+        }
+        NoSwitchover::LeadsAlready(name) => format!("{name} is already the leader"),
         NoSwitchover::Unknown(name) => unknown(name),
         NoSwitchover::Unfit(name, why) => unfit(name, why),
         NoSwitchover::NobodyFit(members) => {
@@ -65,32 +73,38 @@ pub(crate) fn switchover(because: &NoSwitchover) -> String {
             format!("there is no healthy standby: {}", why.join("; "))
         }
         NoSwitchover::Preflight(refusal) => refusal.clone(),
-        NoSwitchover::NoCandidate => "there is no other candidate".into(),
+        NoSwitchover::NoCandidate => "no other member is eligible to lead".into(),
     }
 }
 
 /// Why a member cannot take the lead now.
 pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
     let why = match why {
-        Unfit::Absent(Presence::Left) => "left the fleet",
-        Unfit::Absent(Presence::Away) => "is away",
+        Unfit::Absent(Presence::Left) => "has left the fleet",
+        Unfit::Absent(Presence::Away) => "is temporarily offline (Away)",
         Unfit::Absent(Presence::Down | Presence::Present) => "is Down",
-        Unfit::NotLinked => return format!("there is no link to {name}"),
-        Unfit::Unheard => "has not said yet how it is",
-        Unfit::Witness => "is a witness, and never leads",
-        Unfit::NoCandidate => "is no candidate (spec.candidate or spec.suspend of its object, or a drain)",
-        Unfit::ApiAway => "cannot reach its API server, or could stop nothing there",
-        Unfit::PayloadInvalid => "cannot run the payload, or has not checked it yet",
-        Unfit::GateClosed => "has a gate in spec.health.gates that does not hold",
-        Unfit::Failed => "led lately, and its payload did not get ready",
+        Unfit::NotLinked => return format!("{name} is not connected"),
+        Unfit::Unheard => "has not reported its health yet",
+        Unfit::Witness => "is a witness and cannot lead",
+        Unfit::NoCandidate => {
+            "is not eligible to lead (it is drained or suspended, or its spec.candidate is false)"
+        }
+        Unfit::ApiAway => {
+            "cannot reach its API server, or would be unable to stop the payload in its cluster"
+        }
+        Unfit::PayloadInvalid => "cannot run the payload, or has not validated it yet",
+        Unfit::GateClosed => "has a failing health gate (spec.health.gates)",
+        Unfit::Failed => "was recently the leader, and its payload did not become ready",
         Unfit::OldConfig(version) => {
             return format!(
-                "{name} has not stored the fleet configuration {version} yet (that takes a moment)"
+                "{name} has not saved fleet configuration version {version} yet; this usually takes a \
+                 moment"
             );
         }
         Unfit::Unfenced(other) => {
             return format!(
-                "{name} has no beforePromote hook that fences, and {other} could not stop its payload when it was last heard"
+                "{name} has no beforePromote hook to fence {other}, which was unable to stop its payload \
+                 at last contact"
             );
         }
     };
@@ -100,9 +114,11 @@ pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
 /// Why a handover that was begun did not move the lead.
 pub(crate) fn called_off(because: &CalledOff) -> String {
     match because {
-        CalledOff::SuccessorUnfit => "the successor is not healthy any more".into(),
-        CalledOff::NotStored => "the stop could not be recorded: the API server does not answer".into(),
-        CalledOff::Stuck(object) => format!("{object} does not go away"),
+        CalledOff::SuccessorUnfit => "the intended new leader is no longer healthy".into(),
+        CalledOff::NotStored => {
+            "the API server is unreachable, so the stop could not be recorded in the status".into()
+        }
+        CalledOff::Stuck(object) => format!("{object} is stuck terminating"),
         CalledOff::Refused(because) => because.clone(),
         CalledOff::NotTaken(successor) => {
             format!("{successor} did not announce itself as the new leader")
@@ -113,32 +129,43 @@ pub(crate) fn called_off(because: &CalledOff) -> String {
 /// Why this member does not take the lead by force.
 pub(crate) fn force(because: &NoForce) -> String {
     match because {
-        NoForce::LeadsAlready => "this member leads already".into(),
-        NoForce::StopsAlready => "this member is deleting its payload; try again when it is gone".into(),
+        NoForce::LeadsAlready => "this member is already the leader".into(),
+        NoForce::StopsAlready => {
+            "this member is still deleting its payload; retry when that has finished".into()
+        }
         NoForce::NoCandidate => {
-            "this member is no candidate: look at spec.candidate and spec.suspend of its object".into()
+            "this member is not eligible to lead: check spec.candidate and spec.suspend of its \
+             MultiCluster"
+                .into()
         }
         NoForce::NoRecord => {
-            "this member lost its voter record, so it may have granted any term: admit it first".into()
+            "this member lost its voting record, so it may already have voted in any term: admit it \
+             first with `flagship fleet admit`"
+                .into()
         }
         NoForce::NotHighest { above, known } => format!(
-            "term {above} is not the highest: this member knows term {known}; look again at who led under it"
+            "--above-term {above} is out of date: this member has seen term {known}; check which member \
+             led in that term before retrying"
         ),
         NoForce::TooHigh { above, known } => {
-            format!("term {above} is too far above {known}, the highest that this member knows")
+            format!(
+                "--above-term {above} is too far above {known}, the highest term that this member has \
+                seen"
+            )
         }
         NoForce::Itself(name) => {
-            format!("{name} is to lead: it cannot be among those that are stopped")
+            format!("{name} is the member that should lead, so it cannot be listed in --i-have-stopped")
         }
         NoForce::Unknown(name) => unknown(name),
         NoForce::NotStopped(name) => {
-            format!("{name} is not stopped: it was heard lately, or is not known to be down yet")
+            format!("{name} may still be running: it responded recently, or has not been marked Down yet")
         }
         NoForce::LedBy(leader) => {
-            format!("{leader} leads, or may, and is alive: move the lead with a switchover")
+            format!("{leader} is alive and is or may be the leader: use a switchover instead")
         }
         NoForce::MightLead(members) => format!(
-            "these might lead where this member cannot see them: {}; stop each of them for good, then name all of them",
+            "these unreachable members might be leading: {}; stop each of them permanently, then list \
+             them all in --i-have-stopped",
             join(members, ",")
         ),
     }
@@ -148,114 +175,157 @@ pub(crate) fn force(because: &NoForce) -> String {
 pub(crate) fn voters(refused: &VotersRefused) -> String {
     match refused {
         VotersRefused::Leaving(silent) => format!(
-            "mode Quorum is left once a majority of its voters knows of it, and {} did not answer",
+            "leaving Quorum mode must be acknowledged by a majority of the voters, and {} did not \
+             respond",
             join(silent, ", ")
         ),
         VotersRefused::Entering(silent) => format!(
-            "mode Quorum needs the promise of a majority of its voters, and {} did not give it",
+            "entering Quorum mode needs a leader lease from a majority of the voters, and {} did not \
+             grant one",
             join(silent, ", ")
         ),
         VotersRefused::Adding(name) => {
-            format!("adding {name} to the voters would leave no majority that answers")
+            format!("adding {name} to the voters would leave the fleet without a reachable majority")
         }
         VotersRefused::Removing(name) => {
-            format!("removing {name} from the voters would leave no majority that answers")
+            format!("removing {name} from the voters would leave the fleet without a reachable majority")
         }
     }
 }
 
 /// What the election waits for.
 pub(crate) fn waiting(waiting: &Waiting) -> String {
-    let stored = |what: &str| format!("this member's {what} is not stored yet: its API server has to answer");
+    let stored = |what: &str| {
+        format!("waiting for the API server to save this member's {what} in the MultiCluster status")
+    };
     match waiting {
         Waiting::Resuming(others) if others.is_empty() => {
-            "this member led before its restart and listens whether anybody else leads now".into()
+            "this member was the leader before it restarted, and is checking whether another member has \
+             taken over"
+                .into()
         }
         Waiting::Resuming(others) => format!(
-            "this member led before its restart and asks whether it still does: {} must answer or become Down",
+            "this member was the leader before it restarted, and is checking whether it still is: \
+             waiting for {} to respond or be marked Down",
             join(others, ", ")
         ),
         Waiting::VoterRecords(of) => format!(
-            "this member has no record of its votes: it votes once {} told theirs, or an operator admits it",
+            "this member has no voting record, so it cannot vote until it has fetched the records of {} \
+             or an administrator admits it",
             join(of, ", ")
         ),
         Waiting::Records(of) => {
-            format!("asking for the voter records of {}: each must answer or become Down", join(of, ", "))
+            format!(
+                "fetching the voting records of {}: waiting for each to respond or be marked Down",
+                join(of, ", ")
+            )
         }
         Waiting::Founding => format!(
-            "nobody answered yet: after listening for {} this member founds the fleet alone",
+            "no other member has responded yet; after {} this member bootstraps the fleet alone",
             format_duration(FOUNDING_WAIT)
         ),
         // No word of spec.ready: a fleet that does not answer may run the payload.
-        Waiting::FleetUnreachable => "no member of the fleet has answered yet; the condition Joined says why".into(),
+        Waiting::FleetUnreachable => {
+            "no other member of the fleet is reachable yet; see the Joined condition for the cause".into()
+        }
         Waiting::OwnVote => stored("own vote"),
         Waiting::Majority { needed, voters, missing } => format!(
-            "asking for the lead: {needed} of {voters} voters must grant it, and {} did not yet",
+            "election in progress: this member needs votes from {needed} of {voters} voters and is still \
+             waiting for {}",
             join(missing, ", ")
         ),
-        Waiting::Grants(from) if from.is_empty() => "asking for the lead".into(),
+        Waiting::Grants(from) if from.is_empty() => {
+            "election in progress: this member is requesting votes".into()
+        }
         Waiting::Grants(from) => {
-            format!("asking for the lead: {} must grant or become Down", join(from, ", "))
+            format!("election in progress: waiting for {} to vote or be marked Down", join(from, ", "))
         }
         Waiting::Frozen(others) if others.is_empty() => {
-            "this member stood still, and writes nothing until its view of the others is fresh".into()
+            "this member's daemon froze, and makes no changes until it has up-to-date information about \
+             the other members"
+                .into()
         }
         Waiting::Frozen(others) => format!(
-            "this member stood still, and writes nothing until these say that it still leads: {}",
+            "this member's daemon froze, and makes no changes until these members confirm that it is \
+             still the leader: {}",
             join(others, ", ")
         ),
         Waiting::Predecessors => {
-            "elected: the payload of the leader before may run until its stop grace is over".into()
+            "elected leader; waiting for spec.election.stopGrace to expire, because the previous \
+             leader's payload may still be running"
+                .into()
         }
-        Waiting::Lease => "elected: a majority of the voters has to renew the lease".into(),
-        Waiting::OwnLead => stored("lead"),
-        Waiting::Serving(_) => "waiting for the payload to serve".into(),
+        Waiting::Lease => {
+            "elected leader; waiting for a majority of the voters to renew the leader lease".into()
+        }
+        Waiting::OwnLead => stored("leadership"),
+        Waiting::Serving(_) => "waiting for the payload to have enough available pods".into(),
         Waiting::Unready(because) => {
-            format!("the payload is not ready in time, and the lead stays here: {}", switchover(because))
+            format!(
+                "the payload did not become ready in time, but this member remains the leader: {}",
+                switchover(because)
+            )
         }
         Waiting::NoCandidate(because) => {
-            format!("this member is drained or spec.candidate is false, and the lead stays here: {}", switchover(because))
+            format!(
+                "this member is drained or has spec.candidate set to false, but remains the leader: {}",
+                switchover(because)
+            )
         }
-        Waiting::Stuck(object) => format!("{object} does not go away: remove what holds it"),
-        Waiting::OwnStop => stored("stop"),
+        Waiting::Stuck(object) => {
+            format!("{object} is stuck terminating: check what its finalizers are waiting for")
+        }
+        Waiting::OwnStop => stored("decision to stop"),
         Waiting::Deleting(reason) => format!("deleting this member's payload ({})", reason.as_str()),
-        Waiting::FoundingByOthers => "no member that this one has met leads: it waits for the one that may found the fleet (spec.ready)".into(),
+        Waiting::FoundingByOthers => "none of the reachable members is the leader: waiting for a member \
+            with spec.ready set to true to bootstrap the fleet"
+            .into(),
         Waiting::Refused { by, because, minutes } => {
             let again = match minutes {
                 0 => "within a minute".into(),
                 minutes => format!("in about {minutes} minutes"),
             };
             let because = handover_refusal(because);
-            format!("{by} was asked for the lead and refused: {because}; it is asked again {again}")
+            format!("{by} refused to hand over leadership: {because}; retrying {again}")
         }
         Waiting::Holder(holder) => {
-            format!("{holder} holds the lead, or may: it must say so or become Down")
+            format!("{holder} is or may be the leader: waiting for it to confirm that or be marked Down")
         }
         Waiting::RestartGrace(grace) => format!(
-            "the leader's daemon may be restarting or changing replicas: it has {} to come back",
+            "the leader's daemon may be restarting or changing replicas: waiting up to {} for it to \
+             return",
             format_duration(*grace)
         ),
         Waiting::Successor(successor) => format!(
-            "the lead was released to {successor}, which has {} to announce itself",
+            "leadership was handed over to {successor}: waiting up to {} for it to take over",
             format_duration(RESERVATION)
         ),
         Waiting::Unfenced(former) => format!(
-            "{former} could not stop its payload when it was last heard (its API server did not answer): nobody takes over before a beforePromote hook has fenced it, or an operator forces the lead"
+            "failover is blocked: the previous leader {former} was unable to stop its payload at last \
+             contact (its API server was unreachable), so the payload may still be running there. No \
+             member takes over until a beforePromote hook has fenced {former} or an administrator forces \
+             a new leader"
         ),
         Waiting::Paused(reason) => {
-            format!("nobody leads, and {}: nobody takes the lead before: flagship resume", paused(reason))
+            format!(
+                "the fleet has no leader, and none is elected because {}. To allow an election: \
+                flagship resume",
+                paused(reason)
+            )
         }
-        Waiting::NobodyLeads => "nobody leads, and this member is no candidate".into(),
-        Waiting::Turn => "nobody leads: this member waits for its turn to ask".into(),
+        Waiting::NobodyLeads => "the fleet has no leader, and this member is not eligible to lead".into(),
+        Waiting::Turn => {
+            "the fleet has no leader; this member is waiting for its turn to start an election".into()
+        }
     }
 }
 
 fn paused(reason: &str) -> String {
-    format!("an operator paused the fleet ({reason})")
+    format!("an administrator paused the fleet ({reason})")
 }
 
 fn unknown(name: &MemberName) -> String {
-    format!("no member of this fleet is called {name}")
+    format!("this fleet has no member named {name}")
 }
 
 pub(crate) fn join(names: &[MemberName], with: &str) -> String {
@@ -281,29 +351,32 @@ mod tests {
         let gate = NoSwitchover::NobodyFit(vec![(york.clone(), Unfit::GateClosed)]);
         let refused = |minutes| Waiting::Refused { by: york.clone(), because: NotNow::Manual, minutes };
         for (waits, said) in [
-            (Waiting::Resuming(both.clone()), "still does: paris, york must answer or become Down"),
-            (Waiting::VoterRecords(both.clone()), "once paris, york told theirs, or an operator admits it"),
-            (Waiting::Founding, "after listening for 6s this member founds the fleet alone"),
-            (Waiting::FleetUnreachable, "the condition Joined says why"),
-            (Waiting::OwnStop, "this member's stop is not stored yet: its API server has to answer"),
+            (
+                Waiting::Resuming(both.clone()),
+                "still is: waiting for paris, york to respond or be marked Down",
+            ),
+            (Waiting::VoterRecords(both.clone()), "the records of paris, york or an administrator admits it"),
+            (Waiting::Founding, "after 6s this member bootstraps the fleet alone"),
+            (Waiting::FleetUnreachable, "see the Joined condition"),
+            (Waiting::OwnStop, "waiting for the API server to save this member's decision to stop"),
             (
                 Waiting::Majority { needed: 2, voters: 3, missing: both },
-                "2 of 3 voters must grant it, and paris",
+                "2 of 3 voters and is still waiting for paris",
             ),
-            (Waiting::Unready(gate), "york has a gate in spec.health.gates that does not hold"),
+            (Waiting::Unready(gate), "york has a failing health gate"),
             (Waiting::Deleting(ResignReason::LeaseLost), "deleting this member's payload (LeaseLost)"),
             (
                 refused(0),
-                "york was asked for the lead and refused: failback is Manual; it is asked again within a minute",
+                "york refused to hand over leadership: failback is Manual; retrying within a minute",
             ),
-            (refused(3), "it is asked again in about 3 minutes"),
-            (Waiting::RestartGrace(Duration::from_secs(3)), "it has 3s to come back"),
-            (Waiting::Unfenced(york.clone()), "york could not stop its payload when it was last heard"),
+            (refused(3), "retrying in about 3 minutes"),
+            (Waiting::RestartGrace(Duration::from_secs(3)), "waiting up to 3s"),
+            (Waiting::Unfenced(york.clone()), "york was unable to stop its payload at last contact"),
             (
                 Waiting::Paused("work".into()),
-                "an operator paused the fleet (work): nobody takes the lead before: flagship resume",
+                "an administrator paused the fleet (work). To allow an election: flagship resume",
             ),
-            (Waiting::Turn, "nobody leads: this member waits for its turn to ask"),
+            (Waiting::Turn, "waiting for its turn to start an election"),
         ] {
             let told = waiting(&waits);
             assert!(told.contains(said), "{told}");
@@ -315,11 +388,11 @@ mod tests {
         let missing = NoForce::MightLead(vec![name("a"), name("c")]);
         let low = NoForce::NotHighest { above: Term(3), known: Term(5) };
         for (refused, said) in [
-            (OrderRefused::ForceLead(missing), "cannot see them: a,c; stop each of them for good"),
-            (OrderRefused::ForceLead(low), "term 3 is not the highest: this member knows term 5"),
-            (OrderRefused::Pause(NoPause::LedBy(name("a"))), "a leads, or may, and not this member: tell a"),
+            (OrderRefused::ForceLead(missing), "might be leading: a,c; stop each of them permanently"),
+            (OrderRefused::ForceLead(low), "--above-term 3 is out of date: this member has seen term 5"),
+            (OrderRefused::Pause(NoPause::LedBy(name("a"))), "send the command to a,"),
             (OrderRefused::Switchover(NoSwitchover::Suspended), "(spec.suspend)"),
-            (OrderRefused::NodeEnded, "try again"),
+            (OrderRefused::NodeEnded, "retry"),
         ] {
             let told = order(&refused);
             assert!(told.contains(said), "{told}");
@@ -329,9 +402,12 @@ mod tests {
     #[test]
     fn a_member_that_cannot_lead_is_named_with_the_reason() {
         let unfit = |why| unfit(&name("a"), &why);
-        assert_eq!(unfit(Unfit::Absent(Presence::Left)), "a left the fleet");
-        assert_eq!(unfit(Unfit::NotLinked), "there is no link to a");
-        assert_eq!(unfit(Unfit::ApiAway), "a cannot reach its API server, or could stop nothing there");
-        assert!(unfit(Unfit::Unfenced(name("b"))).contains("and b could not stop its payload"));
+        assert_eq!(unfit(Unfit::Absent(Presence::Left)), "a has left the fleet");
+        assert_eq!(unfit(Unfit::NotLinked), "a is not connected");
+        assert_eq!(
+            unfit(Unfit::ApiAway),
+            "a cannot reach its API server, or would be unable to stop the payload in its cluster"
+        );
+        assert!(unfit(Unfit::Unfenced(name("b"))).contains("fence b, which was unable to stop its payload"));
     }
 }

@@ -25,7 +25,7 @@ const RETRY_WINDOW: Duration = Duration::from_millis(2500);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
     /// No answer in time; the call may have had its effect.
-    #[error("the API server did not answer within {}", flagship_types::format_duration(*.0))]
+    #[error("API server request timed out after {}", flagship_types::format_duration(*.0))]
     Timeout(Duration),
     /// An error answer, or the connection failed.
     #[error("{}", sentence(.0))]
@@ -61,7 +61,7 @@ impl CallError {
 /// The API server's own message, or what happened to the connection.
 fn sentence(error: &kube::Error) -> String {
     match error {
-        kube::Error::Api(status) => format!("the API server answered {}: {}", status.code, status.message),
+        kube::Error::Api(status) => format!("the API server returned {}: {}", status.code, status.message),
         other => format!("cannot reach the API server: {other}"),
     }
 }
@@ -110,7 +110,7 @@ impl Reach {
     fn failure(&self) -> Option<(Timestamp, String)> {
         let recent = self.answered.is_some_and(|at| at.elapsed() <= REACH_WINDOW);
         let since = self.failing_since.filter(|_| !recent)?;
-        Some((since, self.error.clone().unwrap_or_else(|| "no answer yet".into())))
+        Some((since, self.error.clone().unwrap_or_else(|| "no response yet".into())))
     }
 }
 

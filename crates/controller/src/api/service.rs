@@ -139,7 +139,7 @@ async fn follow(client: Client, watched: Watched, relist: Relist, sight: watch::
             Ok(Event::Apply(service)) => Some(service),
             Ok(Event::Delete(_)) => None,
             Err(error) => {
-                debug!(%error, service = %watched, "cannot watch the Service; it is tried again");
+                debug!(%error, service = %watched, "cannot watch the Service; retrying");
                 let now = refused(&watched, &sight.borrow(), &error);
                 tell(&sight, now);
                 continue;
@@ -174,8 +174,8 @@ fn refused(watched: &Watched, before: &Sight, error: &watcher::Error) -> Sight {
         Some(status) => Some(stalled(
             "ServiceForbidden",
             format!(
-                "spec.serviceRef: the daemon may not watch {watched}: {}. Give its ServiceAccount get, list and \
-                 watch on services, or write the address into spec.serviceAddress; {}",
+                "spec.serviceRef: the daemon has no RBAC permission to watch {watched}: {}. Grant its \
+                 ServiceAccount get, list and watch on services, or set spec.serviceAddress instead; {}",
                 status.message,
                 meanwhile(before.address.as_ref())
             ),
@@ -196,8 +196,8 @@ fn address(
         return Err(stalled(
             "ServiceMissing",
             format!(
-                "spec.serviceRef: there is no {watched}: make it (kubectl expose deployment … \
-                 --type=LoadBalancer --name={}), or write the address into spec.serviceAddress; {meanwhile}",
+                "spec.serviceRef: {watched} does not exist: create it (kubectl expose deployment … \
+                 --type=LoadBalancer --name={}), or set spec.serviceAddress instead; {meanwhile}",
                 watched.name
             ),
         ));
@@ -208,9 +208,9 @@ fn address(
         return Err(stalled(
             "ServiceType",
             format!(
-                "spec.serviceRef: {watched} is of type {kind}, and only one of type LoadBalancer is looked at \
-                 (not externalIPs or node ports): change its type, or write the address into \
-                 spec.serviceAddress; {meanwhile}"
+                "spec.serviceRef: {watched} has type {kind}, but only LoadBalancer is supported (not \
+                 externalIPs or node ports): change its type, or set spec.serviceAddress instead; \
+                 {meanwhile}"
             ),
         ));
     }
@@ -223,8 +223,8 @@ fn address(
         stalled(
             "ServicePorts",
             format!(
-                "spec.serviceRef: {watched} has {names}, and none of them is known to lead to TCP port {wanted} \
-                 of the daemon (spec.port): give one of them targetPort {wanted}, or the name {PORT_NAME}; \
+                "spec.serviceRef: {watched} has {names}, and none is known to target the daemon's TCP \
+                 port {wanted} (spec.port): set targetPort {wanted} on one port, or name it {PORT_NAME}; \
                  {meanwhile}",
                 wanted = watched.port
             ),
@@ -253,8 +253,8 @@ fn stalled(reason: &'static str, message: String) -> Trouble {
 /// What holds until the trouble is over.
 fn meanwhile(known: Option<&PeerAddress>) -> String {
     match known {
-        None => "other members cannot dial this one, it dials them".into(),
-        Some(address) => format!("other members are still told its last address, {address}"),
+        None => "meanwhile this member can connect to other members, but they cannot connect to it".into(),
+        Some(address) => format!("meanwhile this member keeps advertising its last address, {address}"),
     }
 }
 

@@ -116,7 +116,8 @@ fn a_pending_one_is_waited_for_and_a_lost_address_is_kept() {
     assert_eq!((stalled, reason), (false, "NoServiceAddress"));
     assert_eq!(
         message,
-        "Service system/front has no LoadBalancer address yet; other members cannot dial this one, it dials them"
+        "Service system/front has no LoadBalancer address yet; meanwhile this member can connect to other \
+         members, but they cannot connect to it"
     );
     let known = fresh(service("LoadBalancer", json!([{"port": 9990}]), json!([{"ip": "10.0.0.1"}])));
     assert_eq!(known.trouble, None);
@@ -127,7 +128,7 @@ fn a_pending_one_is_waited_for_and_a_lost_address_is_kept() {
         let said = trouble(sight);
         assert_eq!((said.0, said.1), (stalled, reason));
         assert!(
-            said.2.ends_with("other members are still told its last address, 10.0.0.1:9990"),
+            said.2.ends_with("this member keeps advertising its last address, 10.0.0.1:9990"),
             "{}",
             said.2
         );

@@ -84,21 +84,22 @@ pub(crate) enum WriteError {
     #[error(transparent)]
     Call(#[from] CallError),
     /// The object is gone, or another one has its name.
-    #[error("the MultiCluster was deleted or replaced by another one of the same name")]
+    #[error("the MultiCluster was deleted, or recreated under the same name")]
     Gone,
     /// Others change the object all the time. Try again later.
     #[error(
-        "the MultiCluster was changed by others {MAX_CONFLICTS} times in a row while its status was written"
+        "the status update of the MultiCluster conflicted with other writers {MAX_CONFLICTS} times in a \
+         row"
     )]
     Contended,
     /// Another process of the same member wrote after this one.
-    #[error("process {0:?} serves this member now")]
+    #[error("daemon process {0:?} has taken over this member")]
     TakenOver(String),
     /// The API server answered that all is well, and left fields out that its CRD does not know.
-    #[error("the API server does not keep {}: its CustomResourceDefinition is older than this daemon", .0.join(", "))]
+    #[error("the API server dropped {}: the MultiCluster CRD is older than this daemon", .0.join(", "))]
     Dropped(Vec<String>),
     /// An operator removed the record: nothing of the old one is written again.
-    #[error("this member was told to forget its record, and starts anew")]
+    #[error("this member's voting record was removed from its status, so it is restarting without one")]
     Forgotten,
 }
 
@@ -334,7 +335,7 @@ impl StatusWriter {
             }
         };
         if let Err(error) = &result {
-            warn!(%error, "status not written");
+            warn!(%error, "cannot update the MultiCluster status");
         }
         let _ = reply.send(result);
     }
@@ -388,7 +389,7 @@ impl StatusWriter {
         let result =
             self.or_in_memory(result, |status| *status = compose(status, &picture, Timestamp::now()));
         if let Err(error) = &result {
-            debug!(%error, "picture not written");
+            debug!(%error, "cannot update the conditions in the MultiCluster status");
         }
         result
     }
@@ -438,7 +439,10 @@ impl StatusWriter {
             let was_put_back = memory::of(&before) != memory::of(&self.server);
             match self.patch(&next).await {
                 Ok(()) if was_put_back => {
-                    warn!("an older status was in the place of this member's; its memory is written anew");
+                    warn!(
+                        "the MultiCluster status was overwritten with an older copy; restored this \
+                        member's election state"
+                    );
                     self.recall.note(|kept| kept.put_back += 1);
                     return self.confirm(&before, &next).map(|()| Written::Now);
                 }
@@ -510,7 +514,7 @@ impl StatusWriter {
         }
         self.learn(object);
         if self.recall.judge(&self.server) == Judgement::Forgotten {
-            warn!("the record of this member was removed: it forgets what it knew, and starts anew");
+            warn!("this member's voting record was removed from its status; restarting without one");
             self.recall.learnt(memory::of(&self.server));
             self.recall.note(|kept| kept.forgotten += 1);
             self.forgotten = self.began.is_some();

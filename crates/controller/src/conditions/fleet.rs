@@ -10,13 +10,13 @@ use jiff::Timestamp;
 use crate::api::commands::Advice;
 use crate::api::lists::names;
 use crate::api::status_writer::Condition;
-use crate::conditions::obstacle::{failed_dial, lacks_fleet, obstacle, refused_by_witness, seeds_origin};
+use crate::conditions::obstacle::{failed_dial, lacks_fleet, obstacle, refused_as_full, seeds_origin};
 use crate::conditions::view::{View, clock};
 
 pub(crate) fn joined(view: &View<'_>) -> Condition {
     let which = ConditionType::Joined;
     let (Some(snapshot), Some(settings)) = (view.snapshot, view.settings) else {
-        return Condition::new(which, false, "NotStarted", "this member does not take part in its fleet yet");
+        return Condition::new(which, false, "NotStarted", "this member has not joined its fleet yet");
     };
     let others = || snapshot.members.iter().filter(|other| other.name != snapshot.member);
     let linked: Vec<_> = others().filter(|other| other.linked).map(|other| &other.name).collect();
@@ -40,20 +40,20 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
         |seed| view.link_failures.dial_to(seed).is_some_and(|dial| lacks_fleet(settings, dial));
     match (linked.is_empty(), apart.is_empty()) {
         (false, true) => {
-            let refused = refused_by_witness(view, settings).unwrap_or_default();
-            Condition::new(which, true, "Linked", format!("linked to {}{refused}", names(&linked)))
+            let refused = refused_as_full(view, settings).unwrap_or_default();
+            Condition::new(which, true, "Linked", format!("connected to {}{refused}", names(&linked)))
         }
         (false, false) => {
-            let message = format!("linked to {}, not to {}{met}", names(&linked), names(&apart));
+            let message = format!("connected to {}, but not to {}{met}", names(&linked), names(&apart));
             Condition::new(which, true, "PartlyLinked", message)
         }
         (true, false) => {
             let message = format!(
-                "no link to {}{met}: it is dialled, and this member listens on {}",
+                "cannot connect to {}{met}; retrying, and listening on {}",
                 names(&apart),
                 listening(settings)
             );
-            Condition::new(which, false, "NoLink", message).advising(Advice::new("To find out why", check))
+            Condition::new(which, false, "NoLink", message).advising(Advice::new("To find the cause", check))
         }
         (true, true) if settings.seeds.is_empty() => {
             let message = format!("no other member is known; listening on {}", listening(settings));
@@ -62,12 +62,12 @@ pub(crate) fn joined(view: &View<'_>) -> Condition {
         (true, true) if settings.seeds.iter().all(answers_without_fleet) => without_peers(settings),
         (true, true) => {
             let message = format!(
-                "nobody answers at {} ({}); it is dialled for ever{met}",
+                "peers unreachable at {} (from {}){met}; retrying indefinitely",
                 names(&settings.seeds),
                 seeds_origin(settings)
             );
             Condition::new(which, false, "NoSeedAnswers", message)
-                .advising(Advice::new("Look at address, port and firewall", check))
+                .advising(Advice::new("Check the address, port and firewall", check))
         }
     }
 }
@@ -77,12 +77,12 @@ fn without_peers(settings: &Settings) -> Condition {
     let Settings { callsign, port, seeds, .. } = settings;
     let is_default = i64::from(*port) == DEFAULT_PORT;
     if is_default || seeds.iter().any(|seed| seed.port() == *port) {
-        let message = format!("no peer has fleet {callsign} yet: {}", names(seeds));
+        let message = format!("no peer has a member of fleet {callsign} yet; peers: {}", names(seeds));
         return Condition::new(ConditionType::Joined, true, "Alone", message);
     }
     let message = format!(
-        "no peer has fleet {callsign} at {}, and spec.port is {port}. Remove spec.port in every cluster, or set \
-         spec.serviceAddress and spec.fleet to addresses that lead to that port",
+        "no peer has a member of fleet {callsign} at {}, and spec.port is {port}. Remove spec.port in \
+         every cluster, or set spec.serviceAddress and spec.fleet to addresses that reach that port",
         names(seeds)
     );
     Condition::new(ConditionType::Joined, false, "NoSeedAnswers", message)
@@ -90,12 +90,13 @@ fn without_peers(settings: &Settings) -> Condition {
 
 /// A member that is away has announced that itself: nothing is wrong, and nobody decided anything about it.
 fn paused<T: std::fmt::Display>(linked: &[&T], apart: &[&T], away: &[&T]) -> String {
-    let mut message = format!("{} announced an absence, as for a restart, and is waited for", names(away));
+    let mut message =
+        format!("waiting for {} to return from an announced absence, such as a restart", names(away));
     if !linked.is_empty() {
-        message.push_str(&format!("; linked to {}", names(linked)));
+        message.push_str(&format!("; connected to {}", names(linked)));
     }
     if !apart.is_empty() {
-        message.push_str(&format!("; no link to {}", names(apart)));
+        message.push_str(&format!("; not connected to {}", names(apart)));
     }
     message
 }
@@ -103,22 +104,27 @@ fn paused<T: std::fmt::Display>(linked: &[&T], apart: &[&T], away: &[&T]) -> Str
 pub(crate) fn leading(view: &View<'_>) -> Condition {
     let which = ConditionType::Leading;
     let Some(snapshot) = view.snapshot else {
-        return Condition::new(which, false, "NotStarted", "this member does not take part in its fleet yet");
+        return Condition::new(which, false, "NotStarted", "this member has not joined its fleet yet");
     };
     let since = view.leader_since.map(|at| format!(" since {}", clock(at))).unwrap_or_default();
     let interrupted = match snapshot.interrupted {
-        true => "; it stood still or restarted meanwhile and gives way to anybody who took the lead since",
+        true => {
+            "; its daemon has since frozen or restarted, so it will step down if another member took \
+            over in the meantime"
+        }
         false => "",
     };
     match (snapshot.role, &snapshot.leader) {
         (Role::Leader, _) if !snapshot.other_leaders.is_empty() => {
             let others = names(&snapshot.other_leaders);
-            let message =
-                format!("this member leads under term {}{since}, and so does {others}", snapshot.term);
+            let message = format!(
+                "split brain: this member is the leader in term {}{since}, but so is {others}",
+                snapshot.term
+            );
             Condition::new(which, true, "SplitBrain", message)
         }
         (Role::Leader, _) => {
-            let message = format!("this member leads under term {}{since}{interrupted}", snapshot.term);
+            let message = format!("this member is the leader in term {}{since}{interrupted}", snapshot.term);
             Condition::new(which, true, "Elected", message)
         }
         (Role::Stopping, _) => {
@@ -128,16 +134,16 @@ pub(crate) fn leading(view: &View<'_>) -> Condition {
                 _ => snapshot.term,
             };
             let message =
-                format!("this member gives up the lead of term {term}; its payload is being deleted");
+                format!("this member is stepping down as leader of term {term} and deleting its payload");
             Condition::new(which, true, "Stopping", message)
         }
         (_, Some(leader)) => {
             let message = format!(
-                "{leader} leads under term {}{since}; this member has rank {}{}",
+                "{leader} is the leader in term {}{since}; this member has rank {}{}",
                 snapshot.term,
                 rank(snapshot, &snapshot.member),
                 match snapshot.members.iter().find(|member| member.name == *leader).and_then(|m| m.rank) {
-                    Some(rank) => format!(", {leader} {rank}"),
+                    Some(rank) => format!(", {leader} has rank {rank}"),
                     None => String::new(),
                 }
             );
@@ -155,10 +161,11 @@ pub(crate) fn paused_fleet(view: &View<'_>) -> Option<Condition> {
     let since = since.map(|at| format!(" since {}", at.strftime("%Y-%m-%d %H:%M:%SZ"))).unwrap_or_default();
     let missing = match snapshot.config_missing.as_slice() {
         [] => String::new(),
-        missing => format!("; not stored yet by {}", names(missing)),
+        missing => format!("; the pause is not yet saved by {}", names(missing)),
     };
     let message = format!(
-        "an operator paused the fleet{since} ({}): no failure, rank or health moves the lead until: flagship resume{missing}",
+        "an administrator paused the fleet{since} ({}), so automatic failover and failback are \
+         off{missing}. To turn them back on: flagship resume",
         pause.reason
     );
     Some(Condition::new(ConditionType::Paused, true, "Operator", message))

@@ -69,11 +69,14 @@ pub(crate) fn lacks_fleet(settings: &Settings, dial: &FailedDial) -> bool {
     settings.callsign.is_scoped() && dial.refusal == Some(RefusalReason::Code(CloseCode::WrongCallsign))
 }
 
-/// A witness that turned this fleet away, with its reason.
-pub(crate) fn refused_by_witness(view: &View<'_>, settings: &Settings) -> Option<String> {
+/// A peer or witness that has no capacity for this member, with its reason.
+pub(crate) fn refused_as_full(view: &View<'_>, settings: &Settings) -> Option<String> {
     let mut dials = settings.seeds.iter().filter_map(|seed| view.link_failures.dial_to(seed));
     let full = dials.find(|dial| dial.refusal == Some(RefusalReason::Code(CloseCode::Full)))?;
-    settings.callsign.is_scoped().then(|| format!("; no link to {}: {}", full.address, full.sentence))
+    settings
+        .callsign
+        .is_scoped()
+        .then(|| format!("; the peer at {} refused the connection: {}", full.address, full.sentence))
 }
 
 fn reason(refusal: RefusalReason) -> &'static str {
@@ -102,24 +105,24 @@ fn refused_there(view: &View<'_>, settings: &Settings, dial: &FailedDial) -> Opt
         RefusalReason::ForeignAuthority => {
             let way_out = match view.leads() {
                 true => {
-                    ". If that one leads, too, the payload runs twice. Give the one that came later a certificate of \
-                         the other's authority"
+                    ". If that member is also a leader, the payload is running twice. Give the member \
+                     that was added later a certificate from the other member's CA"
                 }
                 false => "",
             };
             format!(
-                "the member at {address} has a certificate of another authority than this one: each run of pki init makes \
-                 a new authority, and a fleet needs one for all{way_out}"
+                "the member at {address} has a certificate from a different CA. All members of a fleet \
+                 must share one CA, and each run of pki init creates a new one{way_out}"
             )
         }
         RefusalReason::NoMember => {
-            format!("what answers at {address} is no member: {sentence}")
+            format!("the server at {address} is not a Flagship member: {sentence}")
         }
         RefusalReason::ProxyProtocol => format!(
-            "the load balancer at {address} seems to speak the PROXY protocol: the member behind it gets other bytes than \
-             were sent. Turn that off there, as links need plain TCP"
+            "the load balancer at {address} seems to use the PROXY protocol: the member behind it \
+             receives extra bytes. Disable the PROXY protocol there, because members need plain TCP"
         ),
-        _ => format!("no link to {address}: {sentence}"),
+        _ => format!("cannot connect to {address}: {sentence}"),
     };
     // To a fleet whose member has not started there, a daemon with other fleets is what a closed port is.
     let lasts = !matches!(
@@ -132,14 +135,16 @@ fn refused_there(view: &View<'_>, settings: &Settings, dial: &FailedDial) -> Opt
 /// Somebody was turned away here. It may be a stranger, so nothing of this member's certificate is to be changed.
 fn refused_here(view: &View<'_>) -> Option<Obstacle> {
     let refusal = view.link_failures.refusal()?;
-    let who = refusal.remote.map_or_else(|| "somebody".into(), |remote| remote.ip().to_string());
+    let who = refusal.remote.map_or_else(|| "an unknown peer".into(), |remote| remote.ip().to_string());
     let message = match refusal.reason {
         RefusalReason::ForeignAuthority => format!(
-            "{who} dials this member with a certificate of another authority: each run of pki init makes a new \
-             authority, and a fleet needs one for all. If it is to be a member, its own conditions have the way out"
+            "{who} tried to connect with a certificate from a different CA. All members of a fleet must \
+             share one CA, and each run of pki init creates a new one. If it should be a member, see the \
+             conditions of its MultiCluster for the fix"
         ),
         RefusalReason::ProxyProtocol => format!(
-            "{}. Turn that off on the load balancer in front of this member, as links need plain TCP",
+            "{}. Disable the PROXY protocol on the load balancer in front of this member, because \
+             members need plain TCP",
             refusal.sentence
         ),
         _ => refusal.sentence.clone(),
@@ -158,19 +163,21 @@ fn never_met(
         return None;
     }
     if settings.seeds.is_empty() && waits_to_join(snapshot) && settings.callsign.is_scoped() {
-        let message = "the daemon has no --peer and spec.fleet is empty, so this member dials nobody, and nobody has \
-                       dialled it. Give the daemon the addresses of the other clusters";
+        let message = "this member has no peers to connect to (the daemon has no --peer and spec.fleet is \
+            empty), and no peer has connected to it. Pass the addresses of the other clusters to the \
+            daemon with --peer";
         return Some(Obstacle { reason: "NoFleet", message: message.into(), advice: None, lasts: false });
     }
     if settings.seeds.is_empty() && waits_to_join(snapshot) {
-        let message = "spec.fleet is empty, so this member dials nobody, and nobody has dialled it. Put the address of another \
-             member there";
-        let advice = Some(Advice::new("To find it, or what else the fleet lacks", view.commands.check()));
+        let message = "this member has no peers to connect to (spec.fleet is empty), and no peer has \
+            connected to it. Add the address of another member to spec.fleet";
+        let advice = Some(Advice::new("To find that address and any other problems", view.commands.check()));
         return Some(Obstacle { reason: "NoFleet", message: message.into(), advice, lasts: false });
     }
     let address = &dial.filter(|dial| dial.failure == ConnectFailure::Refused)?.address;
     let message = format!(
-        "nothing listens at {address} ({}): the port is wrong, or the member there has not started",
+        "connection refused at {address} (from {}): the port is wrong, or the member there has not \
+         started",
         seeds_origin(settings)
     );
     let advice = Some(right_port(view, settings, address));
@@ -179,7 +186,7 @@ fn never_met(
 
 /// Where the addresses to dial are configured.
 pub(crate) fn seeds_origin(settings: &Settings) -> &'static str {
-    if settings.callsign.is_scoped() { "spec.fleet, or the daemon's --peer" } else { "spec.fleet" }
+    if settings.callsign.is_scoped() { "spec.fleet or the daemon's --peer" } else { "spec.fleet" }
 }
 
 /// Most fleets have one port for all members.
@@ -195,8 +202,10 @@ fn right_port(view: &View<'_>, settings: &Settings, wrong: &PeerAddress) -> Advi
             view.commands.patch(&json!({"fleet": seeds.map(ToString::to_string).collect::<Vec<_>>()}))
         });
     match patch.filter(|patch| patch.len() <= MAX_COMMAND_BYTES) {
-        Some(patch) => Advice::new(format!("If its spec.port is {port}, as here"), patch),
-        None => Advice::new("Compare it with that member's address and spec.port", view.commands.check()),
+        Some(patch) => Advice::new(format!("If that member's spec.port is also {port}"), patch),
+        None => {
+            Advice::new("Compare the address with that member's address and spec.port", view.commands.check())
+        }
     }
 }
 

@@ -136,13 +136,17 @@ fn a_peer_without_a_scoped_fleet_is_no_fault_and_a_full_witness_is_shown() {
     assert_eq!([Joined, Ready].map(|which| scene.says(which).1), ["Alone", "Leading"]);
     scene.snapshot.as_mut().unwrap().members.push(peer("sheffield", State::Alive));
     dials(&mut scene, ConnectFailure::Rejected(CloseCode::Full), Some(RefusalReason::Code(CloseCode::Full)));
-    assert_eq!(scene.says(Joined).2, "linked to sheffield; no link to york:1: so it went");
+    assert_eq!(
+        scene.says(Joined).2,
+        "connected to sheffield; the peer at york:1 refused the connection: so it went"
+    );
     let joining = scene.snapshot.as_mut().unwrap();
     (joining.role, joining.leader) = (Role::Joining, None);
     joining.waiting_for = Some(Waiting::VoterRecords(vec!["witness".parse().unwrap()]));
     let ready = scene.says(Ready).2;
     assert!(
-        ready.ends_with("admits it; no link to york:1: so it went") && !ready.contains("fleet admit"),
+        ready.ends_with("admits it; the peer at york:1 refused the connection: so it went")
+            && !ready.contains("fleet admit"),
         "{ready}"
     );
 }

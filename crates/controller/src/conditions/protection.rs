@@ -21,16 +21,19 @@ pub(crate) fn split_brain_protected(view: &View<'_>) -> Condition {
     let which = ConditionType::SplitBrainProtected;
     if let Some(snapshot) = view.snapshot.filter(|snapshot| !snapshot.other_leaders.is_empty()) {
         let others = names(&snapshot.other_leaders);
-        let message = format!("{others} leads too: one of the two gives up its payload now");
+        let message = format!(
+            "split brain: {others} is also a leader; one of the two now steps down and stops its payload"
+        );
         return Condition::new(which, false, "SplitBrain", message);
     }
     let Some(snapshot) = view.snapshot else {
-        return Condition::new(which, false, "NotStarted", "this member does not take part in its fleet yet");
+        return Condition::new(which, false, "NotStarted", "this member has not joined its fleet yet");
     };
     if snapshot.config.mode == Mode::Availability {
-        let message = "the fleet runs in Availability mode: members that cannot reach each other each elect a leader, and \
-                       both payloads run until they meet again. To be protected: spec.election.mode Quorum with an odd \
-                       number of spec.election.voters (a witness may be one), and two replicas of the daemon";
+        let message = "the fleet is in Availability mode: during a network partition each side elects a \
+            leader, and the payload runs on both sides until they reconnect. To prevent that, set \
+            spec.election.mode to Quorum, list an odd number of spec.election.voters (one can be a \
+            witness), and run two replicas of the daemon";
         return Condition::new(which, false, "Availability", message);
     }
     if let Some(unmanaged) = &view.progress.unmanaged {
@@ -42,8 +45,8 @@ pub(crate) fn split_brain_protected(view: &View<'_>) -> Condition {
     let unbound = others_without(snapshot, |member| member.quorum);
     if !unbound.is_empty() {
         let message = format!(
-            "not known to have stored that the fleet is in mode Quorum: {}. Until then a lead there may need no majority, \
-             and a payload may run there",
+            "these members have not confirmed the switch to Quorum mode: {}. Until they do, they could \
+             become leader without a majority and run a second copy of the payload",
             names(&unbound)
         );
         return Condition::new(which, false, "NotStoredByAll", message);
@@ -54,8 +57,8 @@ pub(crate) fn split_brain_protected(view: &View<'_>) -> Condition {
     let mut condition = beside_a_lost_replica(snapshot, view);
     if !view.progress.stop_backlog.is_zero() {
         condition.message = format!(
-            "{}. This cluster's payloads are too many or too large to stop within spec.election.stopGrace, so a successor \
-             waits {} longer",
+            "{}. This cluster's payloads are too many or too large to stop within \
+             spec.election.stopGrace, so the next leader waits {} longer before it starts",
             condition.message,
             format_duration(view.progress.stop_backlog)
         );
@@ -77,9 +80,10 @@ fn lost_leader(snapshot: &Snapshot) -> Option<Condition> {
     };
     let lost = snapshot.members.iter().find(led)?.name.as_str();
     let message = format!(
-        "{lost} led when it was last heard, and is Down. If one of its daemons runs and reaches its API server, the payload \
-         there was stopped; if none does, it may run on: look there, or switch that cluster off. If {lost} will not come \
-         back: flagship fleet forget {lost} --reason 'gone for good'"
+        "{lost} is Down and was the leader at last contact. Its payload has been stopped if one of its \
+         daemon replicas is running and can reach its API server; otherwise the payload may still be \
+         running, so check that cluster or power it off. If {lost} will not come back: flagship fleet \
+         forget {lost} --reason 'gone for good'"
     );
     Some(Condition::new(ConditionType::SplitBrainProtected, false, "LeaderLost", message))
 }
@@ -98,7 +102,7 @@ fn overdue_stop(snapshot: &Snapshot) -> Option<Condition> {
             && !matches!(member.state, State::Down | State::Left)
     })?;
     let message = format!(
-        "{} leads, but {} is still stopping its payload: check the pods and the API server there",
+        "{} is the leader, but {} is still stopping its payload: check the pods and the API server there",
         leader.name, former.name
     );
     Some(Condition::new(ConditionType::SplitBrainProtected, false, "StopOverdue", message))
@@ -109,15 +113,13 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
     let not = |reason: &str, message: String| {
         Some(Condition::new(ConditionType::SplitBrainProtected, false, reason, message))
     };
-    let until = "Until that changes another cluster takes over only with a spec.hooks.beforePromote that fences, or by an \
-                 operator's word";
+    let until = "Until that is fixed, failover needs a spec.hooks.beforePromote hook that fences the \
+        leader, or an administrator who forces it";
     match &view.reach {
         Reachability::Up => {}
         Reachability::Down { since, error } => {
             let since = clock(*since);
-            let message = format!(
-                "the API server does not answer since {since}, so that nothing can be stopped here: {error}"
-            );
+            let message = format!("cannot stop the payload: API server unreachable since {since}: {error}");
             return not("ApiUnreachable", message);
         }
         Reachability::ReadOnly { since, error } => return not("ApiReadOnly", read_only(*since, error)),
@@ -126,16 +128,18 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
         Stops::Refused(error) => {
             return not(
                 reasons::CANNOT_STOP,
-                format!("the payload that runs here could not be stopped now: {error}. {until}"),
+                format!(
+                    "this member would be unable to stop its payload if it lost leadership: {error}. \
+                    {until}"
+                ),
             );
         }
         Stops::Untried(None) => {
-            let message = "whether the payload that runs here could be stopped is being tried".to_owned();
+            let message = "checking with a dry run whether this member could stop its payload".to_owned();
             return not("StopUntried", message);
         }
         Stops::Untried(Some(why)) => {
-            let message =
-                format!("whether the payload that runs here could be stopped cannot be tried: {why}");
+            let message = format!("cannot check whether this member could stop its payload: {why}");
             return not("StopUntried", message);
         }
         Stops::Accepted | Stops::NotAsked => {}
@@ -146,75 +150,79 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
             && matches!(member.role, Some(Role::Leader | Role::Stopping))
     };
     let leader = snapshot.members.iter().filter(leads).find(|leader| !leader.health.api)?;
-    let message = format!("{} leads and says that it could not stop its payload now. {until}", leader.name);
+    let message =
+        format!("the leader {} reports that it would be unable to stop its payload. {until}", leader.name);
     not("LeaderCannotStop", message)
 }
 
 /// In mode Quorum, stored by all: whether a payload runs on here when this replica dies or hangs.
 fn beside_a_lost_replica(snapshot: &Snapshot, view: &View<'_>) -> Condition {
     let which = ConditionType::SplitBrainProtected;
-    let granted = "a majority of the voters grants the lead";
-    let alone = "a payload that runs here goes on while another cluster takes over";
+    let granted = "the leader is elected by a majority of the voters";
+    let alone = "the payload would keep running here while another cluster takes over";
     let remedy = remedy(snapshot);
     match view.standby_replica {
         StandbyReplica::On { .. } if view.beside_only_api.is_some() && !is_fenced_off(snapshot) => {
             let here = view.beside_only_api.map(String::as_str).unwrap_or_default();
             let message = format!(
-                "{granted}, and a second replica of the daemon is ready on another node. But this one runs on {here}, as the \
-                 only API server does, and should that node die, nobody here can stop the payload, and {alone}: let the daemon \
-                 run on other nodes, or run more API servers. {remedy}"
+                "{granted}, and a second daemon replica is ready on another node. But the active replica \
+                 shares node {here} with the only API server, so if that node fails, {alone}. Run the \
+                 daemon on other nodes, or add API servers. {remedy}"
             );
             Condition::new(which, false, "ApiServerOnThisNode", message)
         }
         StandbyReplica::On { node } => {
             let message = format!(
-                "{granted}, and should this replica die or hang, the one on node {node} goes on or stops the payload in time. Not if both are lost or no API server answers here"
+                "{granted}, and if the active daemon replica crashes or hangs, the replica on node \
+                 {node} takes over or stops the payload in time. This does not cover losing both \
+                 replicas or all API servers of this cluster"
             );
             Condition::new(which, true, "SecondReplica", message)
         }
         _ if is_fenced_off(snapshot) => {
             let message = format!(
-                "{granted}, and every other member that may lead is promoted only after its spec.hooks.beforePromote has \
-                 fenced this one off"
+                "{granted}, and every other eligible member starts the payload only after its \
+                 spec.hooks.beforePromote hook has fenced this cluster"
             );
             Condition::new(which, true, "FencingHook", message)
         }
         StandbyReplica::Unable { why } => {
             let message = format!(
-                "{granted}, and a second replica of the daemon is ready, but it could not stop the payload now ({why}), and \
-                 should this one die or hang, {alone}. {remedy}"
+                "{granted}, and a second daemon replica is ready, but it would be unable to stop the \
+                 payload ({why}). If the active replica crashes or hangs, {alone}. {remedy}"
             );
             Condition::new(which, false, "StandbyCannotStop", message)
         }
         StandbyReplica::Missing { here: Some(here) } => {
             let message = format!(
-                "{granted}, but should the only replica of the daemon here, on node {here}, die or hang, {alone}: run a \
-                 second one on another node: kubectl --namespace kube-vip-multi-cluster-system scale deployment \
+                "{granted}, but the daemon has only one replica, on node {here}. If it crashes or hangs, \
+                 {alone}. Run a second replica on another node: kubectl --namespace \
+                 kube-vip-multi-cluster-system scale deployment \
                  kube-vip-multi-cluster-controller-manager --replicas=2. {remedy}"
             );
             Condition::new(which, false, "OneReplica", message)
         }
         StandbyReplica::Beside { here: Some(here) } => {
             let message = format!(
-                "{granted}, and should this replica die or hang, the other one goes on or stops the payload in time. But as \
-                 far as is known both are on node {here}, and should that die or hang, {alone}: let one of the two run on \
-                 another node, and give each its node's name in NODE_NAME, as deploy/manager.yaml does. {remedy}"
+                "{granted}, and a second daemon replica is ready, but both replicas appear to be on node \
+                 {here}. If that node fails or hangs, {alone}. Move one replica to another node, and set \
+                 NODE_NAME on both as deploy/manager.yaml does. {remedy}"
             );
             Condition::new(which, false, "OneNode", message)
         }
         StandbyReplica::Beside { here: None } => {
             let message = format!(
-                "{granted}, and a second replica of the daemon is ready, but whether on another node is not known, and \
-                 should both run on one that dies or hangs, {alone}: give each its node's name in NODE_NAME, as \
-                 deploy/manager.yaml does. {remedy}"
+                "{granted}, and a second daemon replica is ready, but it is unknown whether it runs on \
+                 another node. If both share a node that fails or hangs, {alone}. Set NODE_NAME on both \
+                 replicas as deploy/manager.yaml does. {remedy}"
             );
             Condition::new(which, false, "NodeUnknown", message)
         }
         StandbyReplica::Missing { here: None } => {
             let message = format!(
-                "{granted}, but whether a second replica of the daemon is ready is not known, and should this one die or \
-                 hang without one, {alone}: give the daemon its node's name in NODE_NAME, as deploy/manager.yaml does. \
-                 {remedy}"
+                "{granted}, but it is unknown whether a second daemon replica is ready. If there is none \
+                 and this one crashes or hangs, {alone}. Set NODE_NAME on the daemon as \
+                 deploy/manager.yaml does. {remedy}"
             );
             Condition::new(which, false, "NodeUnknown", message)
         }
@@ -228,10 +236,11 @@ fn is_fenced_off(snapshot: &Snapshot) -> bool {
 
 /// What helps without a second replica of the daemon, and who stands in its way.
 fn remedy(snapshot: &Snapshot) -> String {
-    let remedy = "Or fence the old leader off before another one is promoted (spec.hooks.beforePromote of each other member)";
+    let remedy = "Alternatively, give every other member a spec.hooks.beforePromote hook that fences the \
+        previous leader";
     let unfenced = unfenced(snapshot);
     match unfenced.len() < others_that_may_lead(snapshot).count() {
-        true => format!("{remedy}: {} would be promoted without", names(&unfenced)),
+        true => format!("{remedy}; it is missing on {}", names(&unfenced)),
         false => remedy.to_owned(),
     }
 }
@@ -268,20 +277,17 @@ pub(crate) fn fenced(fence: &Fence) -> Option<Condition> {
     let which = ConditionType::Fenced;
     match fence {
         Fence::Off => None,
-        Fence::Pending => Some(Condition::new(
-            which,
-            false,
-            "NotYet",
-            "the admission policy is being written to the API server",
-        )),
+        Fence::Pending => {
+            Some(Condition::new(which, false, "NotYet", "creating the ValidatingAdmissionPolicy for fencing"))
+        }
         Fence::Up { tells_processes: true } => {
-            let message = "the API server refuses writes to the payload by another process of this member than the one that \
-                           serves it, and of an older term";
+            let message = "the API server rejects payload writes from an older term, and from any daemon \
+                replica other than this member's active one";
             Some(Condition::new(which, true, "AdmissionPolicy", message))
         }
         Fence::Up { tells_processes: false } => {
-            let message = "the API server refuses writes to the payload of an older term. It cannot tell processes of this \
-                           member apart, as this daemon's token is of no pod";
+            let message = "the API server rejects payload writes from an older term. It cannot tell this \
+                member's daemon replicas apart, because the daemon's token is not bound to a pod";
             Some(Condition::new(which, true, "TermOnly", message))
         }
         Fence::Missing { reason, message } => Some(Condition::new(which, false, reason, message.clone())),
@@ -292,29 +298,29 @@ pub(crate) fn fenced(fence: &Fence) -> Option<Condition> {
 pub(crate) fn config_in_force(view: &View<'_>) -> Condition {
     let which = ConditionType::ConfigInForce;
     let Some(snapshot) = view.snapshot else {
-        return Condition::unknown(which, "NotStarted", "this member does not take part in its fleet yet");
+        return Condition::unknown(which, "NotStarted", "this member has not joined its fleet yet");
     };
     if let Some(conflict) = &snapshot.config_conflict {
         return Condition::new(which, false, "Differs", conflict.clone());
     }
     if let Some(because) = snapshot.voters_refused.as_ref().map(reasons::voters) {
         let message = format!(
-            "spec.election of this object, which leads, is not in force yet: {because}. Until that changes: {}",
+            "the leader's spec.election is not in effect yet: {because}. The fleet still uses {}",
             happenings::election_mode(&snapshot.config)
         );
         return Condition::new(which, false, "VotersRefused", message);
     }
-    let equal = "the fleet uses this object's election settings";
+    let equal = "the fleet uses this MultiCluster's election settings";
     // This looks at the voters that the object asks for. Those in force change one at a time, so they are even in
     // number at every second step, which is no mistake.
     let even = view.settings.and_then(Settings::warns_of_even_voters);
-    let warning = even.as_ref().map(|even| format!(". But {even}")).unwrap_or_default();
+    let warning = even.as_ref().map(|even| format!(". However, {even}")).unwrap_or_default();
     match snapshot.config_missing.as_slice() {
         [] if even.is_some() => Condition::new(which, true, "EvenVoters", format!("{equal}{warning}")),
         [] => Condition::new(which, true, "Equal", equal),
         missing => {
             let missing = names(missing);
-            let message = format!("{equal}; not stored yet by {missing}{warning}");
+            let message = format!("{equal}; not yet saved by {missing}{warning}");
             Condition::new(which, true, "NotStoredByAll", message)
         }
     }

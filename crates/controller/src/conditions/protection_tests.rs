@@ -29,15 +29,21 @@ fn only_a_majority_with_a_second_replica_protects() {
     scene.standby_replica = StandbyReplica::Beside { here: Some("n1".into()) };
     let (protected, reason, message) = says(&scene);
     assert_eq!((protected, reason.as_str()), (false, "OneNode"), "it would be lost with the node");
-    assert!(message.contains("both are on node n1") && message.contains("another node"), "{message}");
-    assert!(!message.contains("only replica") && !message.contains("--replicas"), "there are two: {message}");
+    assert!(
+        message.contains("both replicas appear to be on node n1") && message.contains("another node"),
+        "{message}"
+    );
+    assert!(
+        !message.contains("only one replica") && !message.contains("--replicas"),
+        "there are two: {message}"
+    );
     scene.standby_replica = StandbyReplica::Unable { why: "the webhook is down".into() };
     is_not(&scene, "StandbyCannotStop", "the webhook is down");
     scene.standby_replica = StandbyReplica::Beside { here: None };
     let (protected, reason, message) = says(&scene);
     assert_eq!((protected, reason.as_str()), (false, "NodeUnknown"));
     assert!(
-        message.contains("second replica of the daemon is ready, but") && message.contains("NODE_NAME"),
+        message.contains("second daemon replica is ready, but") && message.contains("NODE_NAME"),
         "{message}"
     );
     scene.standby_replica = StandbyReplica::Missing { here: None };
@@ -62,7 +68,7 @@ fn a_leader_that_was_lost_may_have_left_its_payload_running() {
         scene
     };
     is_not(&beside(Role::Leader, State::Down, false), "LeaderLost", "flagship fleet forget sheffield");
-    is_not(&beside(Role::Stopping, State::Down, false), "LeaderLost", "sheffield led");
+    is_not(&beside(Role::Stopping, State::Down, false), "LeaderLost", "sheffield is Down and was the leader");
     let is = |scene: &Scene| scene.says(ConditionType::SplitBrainProtected).0 == Some(true);
     assert!(is(&beside(Role::Standby, State::Down, false)), "it gave the lead up in order");
     assert!(is(&beside(Role::Standby, State::Alive, false)), "it is back");
@@ -97,8 +103,11 @@ fn a_hook_protects_whom_every_possible_successor_fences_off() {
         assert_eq!((protected, reason.as_str()), (false, "OneReplica"), "{lacking}: {message}");
         assert!(message.contains(lacking), "{lacking}: {message}");
     };
-    unprotected(vec![member("sheffield", false), witness()], "of each other member)");
-    let paris_would = ": paris would be promoted without";
+    unprotected(
+        vec![member("sheffield", false), witness()],
+        "give every other member a spec.hooks.beforePromote hook",
+    );
+    let paris_would = "; it is missing on paris";
     unprotected(vec![member("sheffield", true), witness(), member("paris", false)], paris_would);
     // As of one that ended: what it said last was that it gives the lead away.
     let down = MemberSnapshot { state: State::Down, candidate: false, ..member("paris", false) };
@@ -131,7 +140,7 @@ fn nobody_is_protected_from_who_may_lead_without_a_majority() {
     for state in [State::Alive, State::Down] {
         let (protected, reason, message) = with(other(false, state));
         assert_eq!((protected, reason.as_str()), (false, "NotStoredByAll"));
-        assert!(message.contains("mode Quorum: sheffield."), "{message}");
+        assert!(message.contains("Quorum mode: sheffield."), "{message}");
     }
     let observer = MemberSnapshot { candidate: false, ..other(false, State::Alive) };
     assert!(with(observer).0 && with(other(false, State::Left)).0, "they will not lead");
@@ -147,13 +156,13 @@ fn a_leader_says_which_of_its_settings_are_not_in_force_and_who_does_not_know_th
     let (status, reason, message) = of(Snapshot { voters_refused: refused, ..snapshot() });
     assert_eq!((status, reason.as_str()), (Some(false), "VotersRefused"));
     assert!(
-        message.contains("adding ghost to the voters") && message.contains("mode Availability"),
+        message.contains("adding ghost to the voters") && message.contains("Availability mode"),
         "{message}"
     );
     let missing = vec!["paris".parse().unwrap(), "witness".parse().unwrap()];
     let (status, reason, message) = of(Snapshot { config_missing: missing, ..snapshot() });
     assert_eq!((status, reason.as_str()), (Some(true), "NotStoredByAll"));
-    assert!(message.ends_with("not stored yet by paris, witness"), "{message}");
+    assert!(message.ends_with("not yet saved by paris, witness"), "{message}");
 }
 
 #[test]
@@ -188,7 +197,7 @@ fn an_even_number_of_voters_is_warned_of_by_what_is_asked_for() {
     let (_, reason, message) = shrinks.says(which);
     assert_eq!(reason, "NotStoredByAll");
     assert!(
-        message.contains("not stored yet by sheffield. But spec.election.voters has 2 names"),
+        message.contains("not yet saved by sheffield. However, spec.election.voters has 2 names"),
         "{message}"
     );
     assert_eq!(with(&["newyork"], &["newyork"]).says(which).1, "Equal");
@@ -218,7 +227,7 @@ fn who_could_not_stop_its_payload_is_not_protected() {
         scene
     };
     is_not(&stops(Stops::Refused("the webhook is down".into())), "CannotStop", "the webhook is down");
-    is_not(&stops(Stops::Untried(None)), "StopUntried", "is being tried");
+    is_not(&stops(Stops::Untried(None)), "StopUntried", "checking with a dry run");
     is_not(&stops(Stops::Untried(Some("side effects".into()))), "StopUntried", "side effects");
     let mut full = protected();
     let (since, error) = (Timestamp::UNIX_EPOCH, "database space exceeded".to_owned());
@@ -259,5 +268,5 @@ fn a_former_leader_that_is_still_stopping_ends_the_protection() {
 fn a_replica_that_dies_with_the_only_api_server_is_said() {
     let mut scene = protected();
     scene.beside_only_api = Some("n1".into());
-    is_not(&scene, "ApiServerOnThisNode", "runs on n1");
+    is_not(&scene, "ApiServerOnThisNode", "shares node n1");
 }

@@ -26,17 +26,18 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
     }
     if view.snapshot.is_some_and(|snapshot| snapshot.name_in_use && snapshot.callsign.is_scoped()) {
         let message = format!(
-            "another daemon with the cluster name {} is alive in this fleet, so this one writes nothing and retries every \
-             minute: give each cluster its own --cluster-name and certificate",
+            "duplicate cluster name: another running daemon in this fleet is also named {}, so this one \
+             makes no changes and retries every minute. Give each cluster its own --cluster-name and \
+             certificate",
             view.member
         );
         return Some(stalled("NameInUse", message));
     }
     if view.snapshot.is_some_and(|snapshot| snapshot.name_in_use) {
         let message = format!(
-            "another process that calls itself {} is alive in this fleet, so this one writes nothing and asks \
-             again every minute: give one of the two MultiClusters another name, and that a certificate: \
-             {}",
+            "duplicate member name: another running daemon in this fleet is also named {}, so this one \
+             makes no changes and retries every minute. Recreate one of the two MultiClusters under a \
+             new name, and issue a certificate for that name: {}",
             view.member,
             happenings::certificate_for_new_name(view.settings.map_or("CALLSIGN", |s| s.callsign.as_str()))
         );
@@ -44,27 +45,29 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
     }
     if !view.progress.restarted.is_empty() {
         let message = format!(
-            "the lease is lost, and an operator starts pods of the payload again while they are ended: {}. Another cluster \
-             takes over when the stop grace is over, whether they run or not: stop that operator here",
+            "this member lost the leader lease and is stopping the payload, but an operator keeps \
+             recreating its pods: {}. Another cluster takes over after spec.election.stopGrace even if \
+             they are still running, so stop that operator in this cluster",
             names(&view.progress.restarted)
         );
         return Some(stalled("PodsRestarted", message));
     }
     if !view.progress.unconfirmed.is_empty() {
         let message = format!(
-            "the lease is lost and it cannot be confirmed that these have ended: {}. They should have, but their nodes do \
-             not say so. As long as this member is not heard another cluster takes over when the stop grace is over, whether \
-             they have or not; one that hears it waits until they are gone. Look at these nodes: when it is certain that one \
-             is off, delete its Node object, and its pods go too. They are not deleted by force here, which would only hide \
-             that they may still run",
+            "this member lost the leader lease, and the nodes of these pods have not confirmed that they \
+             terminated: {}. A member that cannot reach this one takes over after \
+             spec.election.stopGrace regardless; one that can reach it waits until the pods are gone. \
+             They are not force-deleted, because that would only hide that they may still be running. \
+             Check their nodes: once you are certain that a node is powered off, delete its Node object, \
+             which also removes its pods",
             names(&view.progress.unconfirmed)
         );
         return Some(stalled("PodsUnconfirmed", message));
     }
     if let Some(object) = &view.progress.stuck {
         let message = format!(
-            "{object} was deleted but does not go: look at its finalizers and at what they wait for. Nobody else \
-             takes the lead before it is gone"
+            "{object} is stuck terminating, and no other member takes over until it is gone: check what \
+             its finalizers are waiting for"
         );
         return Some(stalled("DeleteStuck", message));
     }
@@ -88,7 +91,12 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
     }
     let unlocated = view.service.filter(|trouble| !trouble.stalled);
     if view.removal {
-        return Some(going("Removing", "the object is being deleted: payload first, finalizer last".into()));
+        return Some(going(
+            "Removing",
+            "the MultiCluster is being deleted; its finalizer is removed once the \
+            payload has been cleaned up"
+                .into(),
+        ));
     }
     // Who has no address yet cannot be dialled: that comes first.
     if let Some(obstacle) = keeps_out(view).filter(|_| unlocated.is_none()) {
@@ -96,10 +104,11 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
     }
     if let Some((point, error)) = view.progress.hooks.first_key_value() {
         return Some(match point {
-            HookPoint::BeforePromote => {
-                going("HookBlocks", format!("nothing is written before this hook succeeds: {error}"))
-            }
-            _ => going("HookFailed", format!("{error}; it is tried again")),
+            HookPoint::BeforePromote => going(
+                "HookBlocks",
+                format!("the payload is not applied until the beforePromote hook succeeds: {error}"),
+            ),
+            _ => going("HookFailed", format!("{error}; retrying")),
         });
     }
     match (&view.progress.activity, view.snapshot.map(|snapshot| snapshot.role)) {
@@ -110,17 +119,17 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
             Some(going("Joining", format!("{}{also}", view.waiting())))
         }
         (_, Some(Role::Candidate)) => Some(going("Electing", view.waiting())),
-        (_, Some(Role::Stopping)) => Some(going("Stopping", "giving up the lead".into())),
+        (_, Some(Role::Stopping)) => Some(going("Stopping", "stepping down as leader".into())),
         (Activity::Applying(term), Some(Role::Leader)) => {
-            Some(going("Applying", format!("applying the payload under term {term}")))
+            Some(going("Applying", format!("applying the payload in term {term}")))
         }
         (_, Some(Role::Leader)) if !view.progress.ready => Some(not_ready(view)),
         (_, Some(Role::Leader)) if let Some(outdated) = view.outdated() => Some(going("Outdated", outdated)),
         _ if !view.is_judged() => {
-            Some(going("Checking", "trying whether the payload can be applied here".into()))
+            Some(going("Checking", "checking whether the payload can be applied in this cluster".into()))
         }
         (_, Some(Role::Standby)) if *view.gates == Gates::Unknown => {
-            Some(going("Checking", "looking at the gates".into()))
+            Some(going("Checking", "checking the health gates (spec.health.gates)".into()))
         }
         (Activity::Idle | Activity::Applying(_), Some(Role::Leader | Role::Standby | Role::Witness)) => {
             unlocated.map(|trouble| going(trouble.reason, trouble.message.clone()))
@@ -135,7 +144,9 @@ fn not_ready(view: &View<'_>) -> Condition {
     let stays = view.snapshot.and_then(|snapshot| snapshot.waiting_for.as_ref());
     let (reason, message) = match stays.filter(|stays| !matches!(stays, Waiting::Serving(_))) {
         Some(stays) => (NOT_READY_IN_TIME, format!("{}; not ready: {waiting}", reasons::waiting(stays))),
-        None if serving.overdue => (NOT_READY_IN_TIME, format!("not ready in time: {waiting}")),
+        None if serving.overdue => {
+            (NOT_READY_IN_TIME, format!("timed out waiting for the payload to become ready: {waiting}"))
+        }
         None => ("Progressing", format!("not ready yet: {waiting}")),
     };
     Condition::new(ConditionType::Reconciling, true, reason, message)
@@ -153,7 +164,7 @@ pub(crate) fn ready(
     match &view.reach {
         Reachability::Up => {}
         Reachability::Down { since, error } => {
-            let message = format!("the API server does not answer since {}: {error}", clock(*since));
+            let message = format!("API server unreachable since {}: {error}", clock(*since));
             return Condition::new(which, false, "ApiUnreachable", message);
         }
         Reachability::ReadOnly { since, error } => {
@@ -161,7 +172,7 @@ pub(crate) fn ready(
         }
     }
     if let Some(error) = &view.progress.error {
-        return Condition::new(which, false, "PayloadFailed", format!("{error}; it is tried again"));
+        return Condition::new(which, false, "PayloadFailed", format!("{error}; retrying"));
     }
     let unusable_hook = view.progress.unusable_hook.as_ref();
     // Of a leader, Ready says whether the payload is: a switchover and GitOps tools wait for that.
@@ -185,24 +196,31 @@ pub(crate) fn ready(
         return Condition::new(which, true, "Suspended", suspended);
     }
     if view.leads() {
-        let message = format!("the payload runs here and is ready{}", warned());
+        let message = format!("the payload is running in this cluster and is ready{}", warned());
         return Condition::new(which, true, "Leading", message);
     }
     if let Some(closed) = view.gates.closed() {
-        return Condition::new(which, false, "GateClosed", format!("not fit to lead: {closed}"));
+        return Condition::new(
+            which,
+            false,
+            "GateClosed",
+            format!("not eligible to lead because of a failing health gate: {closed}"),
+        );
     }
     let lapse = view.snapshot.and_then(|snapshot| snapshot.lapse);
     if let Some(lapse) = lapse.filter(|lapse| !lapse.left.is_zero()) {
         let times = lapse.times;
         let message = format!(
-            "this member led and its payload did not serve ({times} in a row): for a while it is no successor. status.failedLead says until when; a switchover to it by name is possible all the same"
+            "the payload failed to become or stay available while this member was the leader \
+             (consecutive failures: {times}), so it is not a failover target until \
+             status.failedLead.until. A switchover that names this member still works"
         );
         return Condition::new(which, false, "FailedAsLeader", message);
     }
     let leader = view.snapshot.and_then(|snapshot| snapshot.leader.as_ref());
     match leader {
         Some(leader) => {
-            let message = format!("standing by for {leader}{}", warned());
+            let message = format!("on standby; {leader} is the leader{}", warned());
             Condition::new(which, true, "Standby", message)
         }
         None => Condition::new(which, false, "NoLeader", view.waiting()),
@@ -216,7 +234,10 @@ pub(crate) fn warnings(view: &View<'_>) -> Vec<WarningStatus> {
         let lapse = view.snapshot.and_then(|snapshot| snapshot.lapse);
         all.extend(lapse.filter(|lapse| lapse.bars_failback()).map(|lapse| {
             let times = lapse.times;
-            let message = format!("the payload failed here {times} times in a row, so rank no longer moves it here: fix the cause and run flagship switchover");
+            let message = format!(
+                "the payload failed in this cluster {times} times in a row, so automatic \
+                failback to it is disabled: fix the cause and run flagship switchover"
+            );
             WarningStatus::new(WarningStatus::FAILBACK_DISABLED, &message)
         }));
         all.extend(progress.doubts.iter().map(|text| WarningStatus::new(WarningStatus::PREFLIGHT, text)));
@@ -231,7 +252,8 @@ pub(crate) fn warnings(view: &View<'_>) -> Vec<WarningStatus> {
 /// For an API server that answers and takes no writes.
 pub(crate) fn read_only(since: Timestamp, error: &str) -> String {
     format!(
-        "the API server answers, and refuses every write since {}, so that nothing can be applied or stopped here: {error}",
+        "cannot apply or stop the payload: the API server is reachable but has rejected every write \
+         since {}: {error}",
         clock(since)
     )
 }
@@ -244,7 +266,12 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
         return Condition::new(which, false, reason, message.clone());
     }
     if view.snapshot.is_some_and(|snapshot| snapshot.role == Role::Stopping) {
-        return Condition::new(which, false, "Deleting", format!("being deleted, {} left", objects(left)));
+        return Condition::new(
+            which,
+            false,
+            "Deleting",
+            format!("the payload is being deleted, {} left", objects(left)),
+        );
     }
     if let (true, Some(suspended)) = (view.leads(), view.suspended()) {
         return Condition::new(which, left > 0, "Suspended", format!("{suspended}; {}", objects(left)));
@@ -254,7 +281,7 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
             Condition::new(which, false, "Outdated", outdated)
         }
         (true, Some((term, _))) => {
-            let mut message = format!("{} applied under term {term}", objects(left));
+            let mut message = format!("{} applied in term {term}", objects(left));
             if let (false, Some(waiting)) = (progress.ready, &progress.not_ready) {
                 message.push_str(&format!("; not ready yet: {waiting}"));
             }
@@ -262,15 +289,15 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
             Condition::new(which, true, "Applied", message)
         }
         (true, None) => {
-            let message = progress.error.clone().unwrap_or_else(|| "not applied yet".into());
+            let message = progress.error.clone().unwrap_or_else(|| "the payload is not applied yet".into());
             Condition::new(which, false, "NotYet", message)
         }
         (false, _) if left > 0 => {
-            let message = format!("{} of an earlier lead still here", objects(left));
+            let message = format!("{} left in this cluster from when it was the leader", objects(left));
             Condition::new(which, false, "LeftBehind", message)
         }
         (false, _) => {
-            Condition::new(which, false, "NotLeading", "the payload runs in the leader's cluster only")
+            Condition::new(which, false, "NotLeading", "the payload runs only in the leader's cluster")
         }
     }
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::api::commands::{Advice, word};
 use crate::api::status_writer::Condition;
-use crate::conditions::obstacle::refused_by_witness;
+use crate::conditions::obstacle::refused_as_full;
 use crate::conditions::view::View;
 use crate::payload::progress::Activity;
 
@@ -21,7 +21,7 @@ pub(crate) fn append(view: &View<'_>, mut condition: Condition) -> Condition {
     };
     let advice = match condition.reason.as_str() {
         "Joining" | "Electing" | "NoLeader" | "GateClosed" | "FailedAsLeader" => {
-            match view.settings.and_then(|settings| refused_by_witness(view, settings)) {
+            match view.settings.and_then(|settings| refused_as_full(view, settings)) {
                 Some(refused) => {
                     condition.message.push_str(&refused);
                     None
@@ -30,11 +30,17 @@ pub(crate) fn append(view: &View<'_>, mut condition: Condition) -> Condition {
             }
         }
         "Suspended" if snapshot.leader.is_none() || (view.leads() && view.progress.inventory.is_empty()) => {
-            Some(Advice::new("To run the payload here", view.commands.patch(&json!({"suspend": false}))))
+            Some(Advice::new(
+                "To run the payload in this cluster",
+                view.commands.patch(&json!({"suspend": false})),
+            ))
         }
         "HookBlocks" => {
             let ignore = json!({"hooks": {HookPoint::BeforePromote.as_str(): {"failurePolicy": "Ignore"}}});
-            Some(Advice::new("If you have done the hook's work by hand", view.commands.patch(&ignore)))
+            Some(Advice::new(
+                "If you have done the hook's work manually, ignore its failure",
+                view.commands.patch(&ignore),
+            ))
         }
         "PodsUnconfirmed" => {
             if let Activity::Deleting(Some(pod)) = &view.progress.activity {
@@ -52,13 +58,13 @@ fn election(view: &View<'_>, snapshot: &Snapshot) -> Option<Advice> {
     let patch = |spec| view.commands.patch(&spec);
     match snapshot.waiting_for.as_ref()? {
         Waiting::VoterRecords(_) => Some(Advice::new(
-            "If they are lost for good",
+            "If those members are permanently lost",
             format!("flagship fleet admit {} --reason 'voters lost'", view.member),
         )),
         Waiting::Majority { .. } | Waiting::Unfenced(_) => force_lead(snapshot),
-        Waiting::NobodyLeads => Some(Advice::new("To let it lead", patch(json!({"candidate": true})))),
+        Waiting::NobodyLeads => Some(Advice::new("To make it eligible", patch(json!({"candidate": true})))),
         Waiting::FoundingByOthers => Some(Advice::new(
-            "If no member of the fleet sets it, on one member only",
+            "If no member sets spec.ready, set it on only one member",
             patch(json!({"ready": true})),
         )),
         _ => None,
@@ -71,7 +77,7 @@ fn force_lead(snapshot: &Snapshot) -> Option<Advice> {
     absent.clone().find(|member| member.state == State::Down)?;
     let absent = absent.map(|member| member.name.as_str()).collect::<Vec<_>>().join(",");
     Some(Advice::new(
-        format!("As a last resort, after stopping {absent} and any payload there for good"),
+        format!("As a last resort, after permanently stopping {absent} and any payload running there"),
         format!(
             "flagship fleet force-lead --to {} --above-term {} --i-have-stopped {absent} --reason 'members lost'",
             snapshot.member, snapshot.term
@@ -85,7 +91,7 @@ fn failed_stop(view: &View<'_>) -> Advice {
     let ids = Inventory::from_status(&view.progress.inventory).ids();
     match ids.iter().find(|id| !id.namespace.is_empty() && error.starts_with(&format!("delete {id}: "))) {
         Some(id) => Advice::new(
-            "To finish the stop with your own permissions",
+            "To delete the object with your own permissions",
             format!(
                 "kubectl delete {} {} --namespace {}",
                 word(format!("{}.{}", id.kind.to_lowercase(), id.group).trim_end_matches('.')),
@@ -93,9 +99,10 @@ fn failed_stop(view: &View<'_>) -> Advice {
                 word(&id.namespace)
             ),
         ),
-        None => {
-            Advice::new("If permissions are missing, this prints how to grant them", view.commands.check())
-        }
+        None => Advice::new(
+            "If RBAC permissions are missing, this shows how to grant them",
+            view.commands.check(),
+        ),
     }
 }
 

@@ -16,7 +16,7 @@ const WHICH: ConditionType = ConditionType::Serving;
 
 pub(crate) fn serving(view: &View<'_>) -> Condition {
     let unknown = |why: &str| {
-        Condition::unknown(WHICH, "NotObserved", format!("cannot tell whether the payload serves: {why}"))
+        Condition::unknown(WHICH, "NotObserved", format!("cannot tell whether the payload is serving: {why}"))
     };
     let report = &view.progress.serving;
     match view.snapshot.map(|snapshot| snapshot.role) {
@@ -32,7 +32,7 @@ pub(crate) fn serving(view: &View<'_>) -> Condition {
                 WHICH,
                 false,
                 "NotLeading",
-                "the payload runs in the leader's cluster only",
+                "the payload runs only in the leader's cluster",
             );
         }
     }
@@ -55,12 +55,14 @@ fn available(view: &View<'_>) -> Condition {
         return Condition::new(WHICH, true, "Available", "every workload has enough available pods");
     };
     let (reason, summary) = match (report.overdue, report.diagnosis) {
-        (false, Diagnosis::Rollout) => ("RollingOut", "only pods of an older revision serve so far"),
-        (false, _) => ("Available", "the payload serves but is not ready yet"),
+        (false, Diagnosis::Rollout) => ("RollingOut", "only pods of an older revision are serving so far"),
+        (false, _) => ("Available", "the payload is serving but not fully ready yet"),
         (true, Diagnosis::Rollout) => {
-            ("RolloutStuck", "a rollout is stuck; its old pods serve, so the lead stays")
+            ("RolloutStuck", "a rollout is stuck, but its old pods are serving, so there is no failover")
         }
-        (true, _) => ("Degraded", "the payload is not ready; it serves, so the lead stays"),
+        (true, _) => {
+            ("Degraded", "the payload is not fully ready, but it is serving, so there is no failover")
+        }
     };
     Condition::new(WHICH, true, reason, format!("{summary}: {cause}"))
 }
@@ -75,11 +77,14 @@ fn unavailable(view: &View<'_>) -> Condition {
         ),
         (Diagnosis::BadRelease, _) => (
             if report.overdue { "BadRelease" } else { "RollingOut" },
-            stays(view, "this workload has not served since its last edit"),
+            stays(view, "this workload has not been available since its last edit"),
         ),
         (Diagnosis::Rollout, _) => (
             "Unavailable",
-            stays(view, "a move would delete the old pods that serve another workload's rollout"),
+            stays(
+                view,
+                "it would delete the old pods that are still serving during another workload's rollout",
+            ),
         ),
         _ => (if report.settled || report.overdue { "Unavailable" } else { "Starting" }, countdown(view)),
     };
@@ -105,18 +110,20 @@ fn stays(view: &View<'_>, because: &str) -> String {
         ),
         false => String::new(),
     };
-    format!("The lead stays because {because}{advice}")
+    format!("There is no failover because {because}{advice}")
 }
 
 fn countdown(view: &View<'_>) -> String {
     let is_paused = view.snapshot.is_some_and(|snapshot| snapshot.config.pause.is_some());
     match waiting(view) {
-        Some(Waiting::Unready(because)) => format!("The lead cannot move: {}", reasons::switchover(because)),
-        _ if is_paused => "The lead stays because the fleet is paused".into(),
-        _ if view.suspended().is_some() && view.stall.is_some() => {
-            "The lead stays because this member is suspended".into()
+        Some(Waiting::Unready(because)) => {
+            format!("Failover is not possible: {}", reasons::switchover(because))
         }
-        _ if view.suspended().is_some() => "The lead stays because spec.suspend is true".into(),
+        _ if is_paused => "There is no failover because the fleet is paused".into(),
+        _ if view.suspended().is_some() && view.stall.is_some() => {
+            "There is no failover because this member is suspended".into()
+        }
+        _ if view.suspended().is_some() => "There is no failover because spec.suspend is true".into(),
         Some(Waiting::Serving(until)) => {
             // Coarse, as every change is a write.
             let left = match until.since(view.boot).as_secs() {
@@ -125,13 +132,14 @@ fn countdown(view: &View<'_>) -> String {
             };
             let at = clock(wall_time(view, *until));
             format!(
-                "Unless it serves, the lead moves to a fit standby within {left}, at {at}, if the preflight passes"
+                "Unless the payload becomes available, it fails over to a healthy standby within {left}, \
+                 at {at}, if the preflight checks pass"
             )
         }
         _ if view.settings.is_some_and(|settings| settings.health.promote_timeout.is_none()) => {
-            "The lead stays because spec.health.promoteTimeout is 0".into()
+            "There is no failover because spec.health.promoteTimeout is 0".into()
         }
-        _ => "Unless it serves, the lead moves after spec.health.promoteTimeout".into(),
+        _ => "Unless the payload becomes available, it fails over after spec.health.promoteTimeout".into(),
     }
 }
 

@@ -130,7 +130,7 @@ fn a_leader_reads_well() {
     assert!(!scene.has(ConditionType::Stalled) && !scene.has(ConditionType::Reconciling));
     let (leading, _, message) = scene.says(ConditionType::Leading);
     assert_eq!(leading, Some(true));
-    assert_eq!(message, "this member leads under term 7 since 12:03:11Z");
+    assert_eq!(message, "this member is the leader in term 7 since 12:03:11Z");
     assert_eq!(scene.says(ConditionType::SplitBrainProtected).0, Some(false), "nothing more is claimed");
 }
 
@@ -143,7 +143,7 @@ fn pods_that_nobody_confirms_gone_are_named() {
     let scene = Scene::new(stopping, Progress { unconfirmed, activity, ..running() });
     let (stalled, reason, message) = scene.says(ConditionType::Stalled);
     assert_eq!((stalled, reason.as_str()), (Some(true), "PodsUnconfirmed"));
-    assert!(message.contains("have ended: Pod default/web-1 on node n1. They"), "{message}");
+    assert!(message.contains("terminated: Pod default/web-1 on node n1. A member"), "{message}");
     assert_eq!(scene.says(ConditionType::Ready).1, "PodsUnconfirmed");
 }
 
@@ -184,7 +184,10 @@ fn a_healthy_standby_is_ready_and_says_who_leads() {
     assert_eq!(scene.says(ConditionType::Ready).1, "Standby");
     let (leading, _, message) = scene.says(ConditionType::Leading);
     assert_eq!(leading, Some(false));
-    assert_eq!(message, "sheffield leads under term 7 since 12:03:11Z; this member has rank 5, sheffield 10");
+    assert_eq!(
+        message,
+        "sheffield is the leader in term 7 since 12:03:11Z; this member has rank 5, sheffield has rank 10"
+    );
     assert_eq!(scene.says(ConditionType::PayloadApplied).1, "NotLeading");
 }
 
@@ -238,7 +241,7 @@ fn two_leaders_say_so() {
     let other_leaders = vec!["sheffield".parse().unwrap()];
     let scene = Scene::new(Snapshot { other_leaders, ..snapshot() }, running());
     assert_eq!(scene.says(ConditionType::SplitBrainProtected).1, "SplitBrain");
-    assert!(scene.says(ConditionType::Leading).2.contains("so does sheffield"));
+    assert!(scene.says(ConditionType::Leading).2.contains("so is sheffield"));
 }
 
 #[test]
@@ -262,16 +265,16 @@ fn who_is_away_is_not_a_broken_link() {
     paused.members.push(peer("sheffield", State::Away));
     let (status, reason, message) = Scene::new(paused.clone(), running()).says(ConditionType::Joined);
     assert_eq!((status, reason.as_str()), (Some(false), "Away"));
-    assert_eq!(message, "sheffield announced an absence, as for a restart, and is waited for");
+    assert_eq!(message, "waiting for sheffield to return from an announced absence, such as a restart");
     paused.members.extend([peer("leeds", State::Alive), peer("paris", State::Down)]);
     let (status, _, message) = Scene::new(paused, running()).says(ConditionType::Joined);
     assert_eq!(status, Some(true));
-    assert!(message.ends_with("; linked to leeds; no link to paris"), "{message}");
+    assert!(message.ends_with("; connected to leeds; not connected to paris"), "{message}");
 }
 
 #[test]
 fn what_is_waited_for_is_told_as_it_is() {
-    let waits = "nobody leads: this member waits for its turn to ask";
+    let waits = "the fleet has no leader; this member is waiting for its turn to start an election";
     let joining =
         Snapshot { role: Role::Joining, leader: None, waiting_for: Some(Waiting::Turn), ..standby() };
     let scene = Scene::new(joining, Progress::default());
@@ -283,7 +286,7 @@ fn what_is_waited_for_is_told_as_it_is() {
 fn who_stops_names_its_own_term() {
     let directive = Directive::Stop { term: Term(7), reason: flagship_node::ResignReason::Superseded };
     let stopping = Snapshot { role: Role::Stopping, term: Term(9), directive, ..standby() };
-    assert!(Scene::new(stopping, running()).says(ConditionType::Leading).2.contains("the lead of term 7"));
+    assert!(Scene::new(stopping, running()).says(ConditionType::Leading).2.contains("as leader of term 7"));
 }
 
 #[test]
@@ -384,7 +387,7 @@ fn what_may_keep_a_standbys_payload_from_running_is_said_and_keeps_it_from_nothi
     let (ready, _, message) = scene.says(ConditionType::Ready);
     assert_eq!(
         (ready, message.as_str()),
-        (Some(true), "standing by for sheffield. Worth a look: the nodes have no room")
+        (Some(true), "on standby; sheffield is the leader. Worth a look: the nodes have no room")
     );
     let warning = flagship_k8s_api::WarningStatus::new("Preflight", "the nodes have no room");
     assert_eq!(scene.picture().status.warnings, [warning]);
@@ -420,7 +423,10 @@ fn a_hook_that_blocks_is_named() {
         let (status, reason, message) = scene.says(which);
         assert_eq!(status, Some(which == ConditionType::Reconciling));
         assert_eq!(reason, "HookBlocks");
-        assert!(message.contains("nothing is written") && message.contains("answered 503"), "{message}");
+        assert!(
+            message.contains("the payload is not applied") && message.contains("answered 503"),
+            "{message}"
+        );
     }
 }
 
@@ -431,7 +437,7 @@ fn a_failed_lead_is_shown_kept_and_cleared() {
         Scene::new(Snapshot { lapse, ..standby() }, Progress { settled: true, ..Default::default() });
     let (status, reason, message) = scene.says(ConditionType::Ready);
     assert_eq!((status, reason.as_str()), (Some(false), "FailedAsLeader"));
-    assert!(message.contains("2 in a row"), "{message}");
+    assert!(message.contains("consecutive failures: 2"), "{message}");
     let failed = scene.picture().status.failed_lead.unwrap();
     assert_eq!(failed.times, 2);
     let status = MultiClusterStatus { failed_lead: Some(failed), ..Default::default() };
@@ -474,8 +480,8 @@ fn a_paused_fleet_is_shown_by_every_member_with_who_has_yet_to_store_it() {
     assert_eq!(paused.status, Some(true));
     assert_eq!(
         paused.message,
-        "an operator paused the fleet since 2026-01-02 12:03:11Z (network work): no failure, rank or health moves the \
-         lead until: flagship resume; not stored yet by paris"
+        "an administrator paused the fleet since 2026-01-02 12:03:11Z (network work), so automatic failover and \
+         failback are off; the pause is not yet saved by paris. To turn them back on: flagship resume"
     );
     assert_eq!(picture.status.configuration_missing, ["paris"]);
     let mut standby = standby();
@@ -494,12 +500,12 @@ fn a_suspended_member_says_what_that_means() {
     let picture = scene.picture();
     let ready = condition(&picture, ConditionType::Ready);
     assert_eq!((ready.status, ready.reason.as_str()), (Some(true), "Suspended"));
-    assert!(ready.message.contains("left as it is"), "{}", ready.message);
+    assert!(ready.message.contains("is not updated"), "{}", ready.message);
     assert_eq!(condition(&picture, ConditionType::PayloadApplied).reason, "Suspended");
     assert!(!picture.conditions.iter().any(|one| one.which == ConditionType::Reconciling));
     let mut scene = Scene::new(standby(), Progress { settled: true, ..Progress::default() });
     scene.settings.suspend = true;
-    assert!(condition(&scene.picture(), ConditionType::Ready).message.contains("takes no lead"));
+    assert!(condition(&scene.picture(), ConditionType::Ready).message.contains("will not become the leader"));
 }
 
 #[test]
@@ -510,7 +516,7 @@ fn the_leader_says_who_could_not_take_its_lead() {
     let row = picture.status.members.iter().find(|member| member.name == "sheffield").unwrap();
     assert_eq!(
         row.unfit.as_deref(),
-        Some("sheffield cannot reach its API server, or could stop nothing there")
+        Some("sheffield cannot reach its API server, or would be unable to stop the payload in its cluster")
     );
 }
 

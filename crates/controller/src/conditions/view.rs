@@ -89,7 +89,12 @@ impl View<'_> {
     /// Why what runs here is not what the object asks for, after an edit.
     pub(crate) fn outdated(&self) -> Option<String> {
         let (_, applied) = self.progress.applied?;
-        (applied != self.generation?).then(|| format!("generation {applied} is applied, the object is newer"))
+        (applied != self.generation?).then(|| {
+            format!(
+                "the latest edit of the MultiCluster is not applied \
+            yet; the payload is at generation {applied}"
+            )
+        })
     }
 
     /// What suspending this object means now.
@@ -100,16 +105,20 @@ impl View<'_> {
                 "this member is suspended while its spec is invalid"
             }
             true => {
-                "spec.suspend is true: the payload that runs here is left as it is, and the lead is not moved"
+                "spec.suspend is true: the payload in this cluster is not updated, and leadership is not \
+                 moved"
             }
-            false => "spec.suspend is true: this member takes no lead",
+            false => "spec.suspend is true: this member will not become the leader",
         })
     }
 
     /// What the member waits for.
     pub(crate) fn waiting(&self) -> String {
         let Some(snapshot) = self.snapshot else { return "starting".into() };
-        snapshot.waiting_for.as_ref().map_or_else(|| "finding out who leads".into(), reasons::waiting)
+        snapshot
+            .waiting_for
+            .as_ref()
+            .map_or_else(|| "determining which member is the leader".into(), reasons::waiting)
     }
 }
 

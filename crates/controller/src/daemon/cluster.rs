@@ -10,13 +10,14 @@ use crate::daemon::context::Context;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Nameless {
     #[error(
-        "a callsign that begins with ./ needs a cluster identity, and this daemon has no --cluster-name: see \
-         docs/cluster-identities.md"
+        "a spec.callsign that begins with ./ needs a cluster identity, but this daemon was started \
+         without --cluster-name: see docs/cluster-identities.md"
     )]
     NoClusterName,
     #[error(
-        "this member has joined its fleet as cluster {stored}, but the daemon has --cluster-name {configured}. Restore \
-         the name, or delete this MultiCluster and create it again to join as a new member"
+        "this member joined its fleet as cluster {stored}, but the daemon now has --cluster-name \
+         {configured}. Restore the old name. To join as a new member instead, delete and recreate this \
+         MultiCluster, which stops its payload in this cluster"
     )]
     Renamed { stored: String, configured: MemberName },
 }

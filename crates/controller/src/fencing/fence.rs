@@ -80,7 +80,7 @@ impl Fencing {
                 false => match self.take_down().await {
                     Ok(()) => (Some(Fence::Off), None),
                     Err(error) => {
-                        warn!(%error, "the admission policy of this member is not removed yet");
+                        warn!(%error, "cannot delete this member's fencing admission policy yet; retrying");
                         (None, Some(AGAIN))
                     }
                 },
@@ -88,7 +88,7 @@ impl Fencing {
             if let Some(state) = state
                 && tell(&told, state.clone())
             {
-                info!(?state, "fence at the API server");
+                info!(?state, "the state of admission policy fencing changed");
             }
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() { return },
@@ -99,15 +99,17 @@ impl Fencing {
 
     async fn put_up(&self) -> Result<Fence, Fence> {
         if self.impersonates {
-            let message = "the admission policy judges only the daemon's own writes, and with --default-service-account \
-                           it makes none: remove spec.election.fencing, or use a fencing hook";
+            let message = "admission policy fencing covers only writes by the daemon's own ServiceAccount, \
+                but with --default-service-account the daemon impersonates another one: remove \
+                spec.election.fencing, or use a fencing hook";
             return Err(Fence::Missing { reason: "Impersonated", message: message.into() });
         }
         let (daemon, pod) = self.who_am_i().await.map_err(|error| missing(&error))?;
         if let Some(pod) = pod.as_ref().filter(|pod| **pod != self.holder) {
             let message = format!(
-                "this daemon calls itself {}, and the API server knows it as pod {pod}, so that the API server would \
-                 refuse what it writes: give it the uid of its pod in POD_UID, as deploy/manager.yaml does",
+                "this daemon identifies itself as {}, but its token belongs to pod {pod}, so the \
+                 admission policy would reject its writes: set POD_UID to the pod's UID as \
+                 deploy/manager.yaml does",
                 self.holder
             );
             return Err(Fence::Missing { reason: "HolderUnknown", message });
@@ -138,7 +140,8 @@ impl Fencing {
         match self.caller.call(Verb::Get, api.get_metadata(MultiCluster::crd_name())).await {
             Ok(definition) => Ok(definition.owner_ref(&())),
             Err(error) if error.code() == 403 => {
-                warn!(%error, "the admission policy will not go with the CRD: give the rights for fencing anew");
+                warn!(%error, "no RBAC permission to read the CRD, so deleting the CRD will leave the \
+                    admission policy behind: reapply deploy/extra/fencing.yaml");
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -190,7 +193,7 @@ fn forgiving<T>(deleted: Result<T, CallError>) -> Result<(), CallError> {
         Ok(_) => Ok(()),
         Err(error) if error.is_not_found() => Ok(()),
         Err(error) if error.code() == 403 => {
-            debug!(%error, "the admission policy stays");
+            debug!(%error, "no permission to delete the admission policy; leaving it in place");
             Ok(())
         }
         Err(error) => Err(error),
@@ -202,18 +205,20 @@ fn missing(error: &CallError) -> Fence {
         403 => (
             "Forbidden",
             format!(
-                "the daemon may not write admission policies, which install.yaml leaves out because who may can lock the \
-                 cluster ({error}). Install again with --fencing (Helm: fencing=true), or in a clone: kubectl apply -f \
-                 deploy/extra/fencing.yaml"
+                "the daemon has no RBAC permission to write admission policies ({error}). The default \
+                 installation omits it, because it would let the daemon block any write in the cluster. \
+                 Reinstall with --fencing (Helm: fencing=true), or run this in a clone of the \
+                 repository: kubectl apply -f deploy/extra/fencing.yaml"
             ),
         ),
         404 => (
             "NotServed",
             format!(
-                "this API server has no ValidatingAdmissionPolicies, which came with Kubernetes 1.30: upgrade it, or set spec.election.fencing to None ({error})"
+                "this API server does not serve ValidatingAdmissionPolicies, which need Kubernetes 1.30 \
+                 or later: upgrade it, or set spec.election.fencing to None ({error})"
             ),
         ),
-        _ => ("NotYet", format!("the admission policy could not be written: {error}; it is tried again")),
+        _ => ("NotYet", format!("cannot write the admission policy: {error}; retrying")),
     };
     Fence::Missing { reason, message }
 }

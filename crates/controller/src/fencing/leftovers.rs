@@ -31,7 +31,7 @@ pub(crate) async fn remove(context: Arc<Context>, name: Option<String>) {
             (Err(error), _) if error.code() != 403 && left > 0 => tokio::time::sleep(AGAIN).await,
             // Most daemons have no such rights, and need none.
             (Err(error), None) => {
-                return debug!(%error, "cannot look for admission policies that were left behind");
+                return debug!(%error, "cannot check for leftover admission policies");
             }
             (Err(error), Some(name)) => {
                 return warn!(
@@ -91,7 +91,9 @@ impl Sweep {
         let (name, params) = (fence.name.unwrap_or_default(), DeleteParams::background().preconditions(seen));
         match self.caller.call(Verb::Delete, api.delete(&name, &params)).await {
             Err(error) if error.is_not_found() => Ok(()),
-            other => other.map(|_| info!(name, "removed a part of the fence of a MultiCluster that is gone")),
+            other => other.map(|_| {
+                info!(name, "deleted a leftover admission policy or binding of a deleted MultiCluster")
+            }),
         }
     }
 }

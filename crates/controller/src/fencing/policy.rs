@@ -83,9 +83,10 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
                 "expression": "variables.pod == '' || !has(params.status) || !has(params.status.holder) \
                                || params.status.holder == variables.pod",
                 "messageExpression": format!(
-                    "'{FENCING_MARK} pod ' + variables.pod + ' does not serve {which} any more, ' + params.status.holder + ' does'"
+                    "'{FENCING_MARK} pod ' + variables.pod + ' is no longer the active replica for \
+                     {which}; ' + params.status.holder + ' is'"
                 ),
-                "message": format!("{FENCING_MARK} another process serves {which}"),
+                "message": format!("{FENCING_MARK} another daemon replica is active for {which}"),
                 "reason": "Forbidden",
             },
             {
@@ -93,11 +94,11 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
                 "expression": "request.operation == 'DELETE' || variables.protects || (variables.held > 0 && !variables.stopping \
                                && variables.term >= variables.held)",
                 "messageExpression": format!(
-                    "'{FENCING_MARK} {which} ' + (variables.held == 0 ? 'does not lead' : variables.stopping ? \
-                     'is giving up the lead' : 'leads under term ' + string(variables.held)) + ', this write is of term ' \
-                     + string(variables.term)"
+                    "'{FENCING_MARK} {which} ' + (variables.held == 0 ? 'is not the leader' : \
+                     variables.stopping ? 'is stepping down' : 'is the leader in term ' + \
+                     string(variables.held)) + ', and this write is from term ' + string(variables.term)"
                 ),
-                "message": format!("{FENCING_MARK} {which} does not lead under the term of this write"),
+                "message": format!("{FENCING_MARK} {which} is not the leader in the term of this write"),
                 "reason": "Forbidden",
             },
         ],

@@ -44,8 +44,8 @@ impl Session {
 
     fn tell_of_service(&mut self, watched: &Watched, before: &Sight, now: &Sight) {
         if let Some(address) = now.address.as_ref().filter(|_| now.address != before.address) {
-            info!(%address, service = %watched, "other members are told the address of the Service");
-            let note = format!("other members are told to dial {address}, the address of {watched}");
+            info!(%address, service = %watched, "advertising the Service's address to the other members");
+            let note = format!("advertising {address}, the address of {watched}, to the other members");
             self.tell_once(Notice::normal("ServiceAddress", note));
         }
         if let Some(trouble) = now.trouble.as_ref().filter(|_| now.trouble != before.trouble) {

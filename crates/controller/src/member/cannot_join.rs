@@ -11,38 +11,42 @@ use crate::daemon::ports::JoinError;
 pub(crate) fn stall(error: &JoinError, callsign: &Callsign, commands: Commands<'_>, is_new: bool) -> Stall {
     let message = match error {
         JoinError::NoCertificate(_) => {
-            format!("{error}. All members need one of the same authority. {}", commands.certify(callsign))
+            format!(
+                "{error}. Every member needs a certificate from the same CA. {}",
+                commands.certify(callsign)
+            )
         }
         JoinError::WrongCluster(_) if callsign.is_scoped() => format!(
             "{error}. Either another cluster's Secret was applied here, or the daemon's --cluster-name is wrong"
         ),
         JoinError::CallsignTaken(_) if callsign.is_scoped() => {
-            format!("{error}. Another application needs its own spec.callsign")
+            format!("{error}. A different application needs its own spec.callsign")
         }
         // To replace the certificate would cut off the member that belongs here.
         JoinError::WrongCluster(_) | JoinError::CallsignTaken(_) if is_new => format!(
-            "this manifest seems to be in the wrong cluster: {error}. If so, apply it in the cluster of {}, and delete it \
-             here: {}",
+            "this MultiCluster seems to be in the wrong cluster: {error}. If so, apply it in the cluster \
+             of {} and delete it from this one: {}",
             commands.member,
             commands.delete()
         ),
         JoinError::WrongCluster(_) => format!(
-            "{error}. This member has been in its fleet before, so either another cluster's Secret was applied here, or \
-             this object was restored into the wrong cluster: undo that"
+            "{error}. This member has joined its fleet before, so either another cluster's Secret was \
+             applied here or this MultiCluster was restored into the wrong cluster: revert that change"
         ),
         JoinError::CallsignTaken(_) => format!(
-            "{error}. If this object came with another cluster's backup, what was restored of its payload runs next to the \
-             leader's until you delete it: {}",
+            "{error}. If this MultiCluster was restored from another cluster's backup, its restored \
+             payload runs in addition to the leader's until you delete the MultiCluster: {}",
             commands.delete()
         ),
         JoinError::WrongCallsign(..) if !is_new => format!(
-            "{error}. This member has been in its fleet before, so either its Secret was replaced or is no longer mounted, or \
-             spec.callsign was edited: undo that. To move it to fleet {callsign}, give it a certificate of that fleet from \
-             its issuer, such as flagship pki add-member"
+            "{error}. This member has joined its fleet before, so either its Secret was replaced or is \
+             no longer mounted, or spec.callsign was edited: revert that change. To move the member to \
+             fleet {callsign}, issue it a certificate for that fleet, for example with flagship pki \
+             add-member"
         ),
         JoinError::WrongCallsign(_, certified) => format!(
-            "{error}. Another fleet needs a certificate of its own, in {callsign}/{}/ under --tls-dir. \
-             If spec.callsign is mistyped: {}",
+            "{error}. Each fleet needs its own certificate, in {callsign}/{}/ under --tls-dir. If \
+             spec.callsign is mistyped: {}",
             commands.member,
             commands.patch(&json!({"callsign": certified.as_str()}))
         ),

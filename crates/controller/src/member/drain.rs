@@ -148,9 +148,10 @@ impl Session {
     pub(crate) async fn enforce_drain(&mut self, member: &mut Member, snapshot: &Snapshot) {
         let mark = Drain::of(&self.object.borrow());
         let notice = match (&member.drain.mark, &mark) {
-            (None, Some(_)) => {
-                Some(Notice::normal("Drained", "this member leads only if no other member can"))
-            }
+            (None, Some(_)) => Some(Notice::normal(
+                "Drained",
+                "this member is drained: it leads only if no other member can",
+            )),
             (Some(_), None) => Some(Notice::normal("Undrained", "this member is no longer drained")),
             _ => None,
         };

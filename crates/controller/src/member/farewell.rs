@@ -43,7 +43,10 @@ impl Session {
             .send_replace(StandbyReplica::Missing { here: self.context.options.node.clone() });
         let until = Instant::now() + FAREWELL;
         let Ok(joined) = tokio::time::timeout_at(until, self.join_to_release()).await else {
-            warn!("this member cannot join to release its lead; the others wait until it counts as gone");
+            warn!(
+                "cannot rejoin the fleet to release leadership before shutdown; the other members will \
+                wait until this one times out"
+            );
             return Ok(());
         };
         let Some(mut member) = joined? else { return Ok(()) };
@@ -54,7 +57,10 @@ impl Session {
             Ok(Outcome::Interrupted(end)) => Outcome::Interrupted(end),
             Ok(_) => Outcome::Departed(Why::Shutdown),
             Err(_) => {
-                warn!("nobody took the lead that was given up; the next process says so again");
+                warn!(
+                    "timed out waiting for another member to take over before shutdown; the next daemon \
+                    process will announce the release again"
+                );
                 Outcome::Departed(Why::Shutdown)
             }
         };
@@ -72,7 +78,7 @@ impl Session {
                     Prepared::Ready(ready) if !ready.inventory.is_empty() => return Err(RunsAgain),
                     Prepared::Ready(ready) => {
                         if let Ok(member) = self.join(*ready).await {
-                            info!(%term, "the payload is gone: releasing the lead before this daemon ends");
+                            info!(%term, "the payload is deleted; releasing leadership before shutdown");
                             return Ok(Some(member));
                         }
                     }

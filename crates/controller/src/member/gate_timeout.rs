@@ -58,7 +58,10 @@ impl Session {
         if let Err(error) = &timeout
             && timer.refused != text
         {
-            self.history.tell(Happening::warning("CommandRefused", format!("{GATE_TIMEOUT}: {error}")));
+            self.history.tell(Happening::warning(
+                "CommandRefused",
+                format!("annotation {GATE_TIMEOUT} is ignored: {error}"),
+            ));
             timer.refused = text;
         }
         timeout.unwrap_or_default()

@@ -28,8 +28,8 @@ use crate::payload::write_permit::DeletePermits;
 pub(crate) const CANNOT_ORPHAN: &str = "CannotOrphan";
 
 /// Why nothing is done while the lead moves.
-const UNDER_WAY: &str = "the object is being deleted and spec.apply.deletionPolicy is Orphan, but the payload is just \
-    moving to another member or is claimed by none: it is decided when one of them runs it, or set \
+const UNDER_WAY: &str = "deletion of this MultiCluster is on hold: spec.apply.deletionPolicy is Orphan, but \
+    the payload is moving to another member or has no leader. Wait until a member runs it, or set \
     spec.apply.deletionPolicy to Delete";
 
 /// What follows from the deletion of the object.
@@ -85,14 +85,15 @@ fn cannot_orphan(others: &[MemberName], silent: &[MemberName]) -> String {
         silent => {
             let commands: Vec<_> = silent.iter().map(forget).collect();
             format!(
-                "; if it is certain that a member does not run and will not come back: {}",
+                ". If you are certain that a member is stopped and will not come back: {}",
                 commands.join(" && ")
             )
         }
     };
     format!(
-        "the object is being deleted and spec.apply.deletionPolicy is Orphan, but {names} could run the payload a second \
-         time, so nothing is done: delete their MultiClusters first, or set spec.apply.deletionPolicy to Delete{forget}"
+        "deletion of this MultiCluster is on hold: spec.apply.deletionPolicy is Orphan, but {names} \
+         could start a second copy of the payload. Delete their MultiClusters first, or set \
+         spec.apply.deletionPolicy to Delete{forget}"
     )
 }
 
@@ -146,7 +147,7 @@ impl Session {
         match removed {
             Ok(()) => Some(End::Removed),
             Err(error) => {
-                let note = format!("cannot remove what this member left behind: {error}; it is tried again");
+                let note = format!("cannot clean up this member's remaining objects: {error}; retrying");
                 self.history.tell(Happening::warning("RemovalFailed", note).event_only());
                 self.wait(MAX_RETRY).await
             }
@@ -155,7 +156,10 @@ impl Session {
 
     async fn try_remove_leftovers(&mut self) -> Result<(), String> {
         if self.copy_finds_payload() || self.original_has_payload() {
-            info!("what is in the payload's cluster stays: another object of this name may run it");
+            info!(
+                "leaving the payload in its cluster, because another MultiCluster with this name may be \
+                running it"
+            );
             return self.let_go().await.map_err(|error| error.to_string());
         }
         let stored = self.stored().await.map_err(|error| error.to_string())?;
@@ -169,8 +173,9 @@ impl Session {
                         return self.let_go().await.map_err(|error| error.to_string());
                     }
                     message = format!(
-                        "{message}. The payload may run in the cluster that spec.apply.kubeConfig leads to. If that is gone \
-                         for good, or the payload may stay: set spec.apply.deletionPolicy to Orphan"
+                        "{message}. The payload may still be running in the remote cluster \
+                         (spec.apply.kubeConfig). If that cluster is permanently gone, or the payload \
+                         can stay there, set spec.apply.deletionPolicy to Orphan"
                     );
                     self.waits_for_a_person("PayloadClusterAway", message.clone());
                 } else if error.code() == 403 {
@@ -266,7 +271,7 @@ impl Session {
         match self.let_go().await {
             Ok(()) => Some(End::Removed),
             Err(error) => {
-                warn!(%error, "cannot take the finalizer off; it is tried again");
+                warn!(%error, "cannot remove the finalizer; retrying");
                 self.wait(RETRY).await
             }
         }
@@ -277,11 +282,11 @@ impl Session {
         let why =
             if self.copy_finds_payload() { "clusterctl move" } else { "spec.apply.deletionPolicy: Orphan" };
         let note = format!(
-            "the payload stays as it is ({}, {why}); a MultiCluster of this namespace and \
-             name will take it over again",
+            "the payload is left in place ({}, {why}); a new MultiCluster with the same namespace and \
+             name will adopt it",
             objects(left)
         );
-        info!(objects = left, "the payload stays, the object goes");
+        info!(objects = left, "removing the MultiCluster and leaving its payload in place");
         self.history.tell(Happening::normal("PayloadOrphaned", note).event_only());
     }
 }

@@ -99,7 +99,7 @@ impl Session {
             }
             if let Err(error) = annotations::remove(&self.api, &self.caller, object, annotation.key).await {
                 // The watch shows the object again, and it is tried again.
-                warn!(key = annotation.key, %error, "annotation not removed yet");
+                warn!(key = annotation.key, %error, "cannot remove the command annotation yet; retrying");
             }
         }
     }
@@ -110,7 +110,10 @@ impl Session {
 
     async fn carry_out(&mut self, annotation: &Annotation, node: &NodeHandle) {
         let happening = match &annotation.order {
-            Err(error) => Happening::warning("CommandRefused", format!("{}: {error}", annotation.key)),
+            Err(error) => Happening::warning(
+                "CommandRefused",
+                format!("annotation {} was rejected: {error}", annotation.key),
+            ),
             // An earlier process of this member carried it out.
             Ok(Asked::Operator(_, order)) if self.is_answered(&order.id) => return,
             Ok(Asked::Operator(kind, order)) => {
@@ -120,27 +123,34 @@ impl Session {
             }
             Ok(Asked::Admit { member: who, reason }) => {
                 node.tell(Command::Election(ElectionInput::Admit(who.clone()))).await;
-                Happening::normal("Admitted", format!("an operator admitted {who}: {reason}"))
+                Happening::normal(
+                    "Admitted",
+                    format!("an administrator admitted {who} as a voter without a voting record: {reason}"),
+                )
             }
             Ok(Asked::ByRank { member: who, .. }) if *who != self.identity.member => Happening::warning(
                 "CommandRefused",
-                format!("{} belongs on the object of {who}", annotation.key),
+                format!("annotation {} must be set on the MultiCluster of {who}", annotation.key),
             ),
             Ok(Asked::ByRank { reason, .. }) => {
                 node.tell(Command::Election(ElectionInput::ByRank)).await;
                 Happening::normal(
                     "ByRank",
-                    format!("an operator lets rank decide again who leads ({reason})"),
+                    format!("an administrator re-enabled choosing the leader by rank ({reason})"),
                 )
             }
             Ok(Asked::Forget { member: who, reason }) if *who == self.identity.member => {
-                let note = format!("{who} cannot forget itself ({reason}): delete its MultiCluster instead");
+                let note = format!(
+                    "{who} cannot remove itself from the fleet with `fleet forget` \
+                    ({reason}): to leave the fleet, delete its MultiCluster, which also stops its payload"
+                );
                 Happening::warning("CommandRefused", note)
             }
             Ok(Asked::Forget { member: who, reason }) => {
                 node.tell(Command::Election(ElectionInput::Forget(who.clone()))).await;
                 let note = format!(
-                    "{who} is forgotten, nobody waits for it any more: an operator declared it gone ({reason})"
+                    "an administrator declared {who} permanently gone ({reason}); the fleet no longer \
+                     waits for it"
                 );
                 Happening::normal("Forgotten", note)
             }
@@ -204,17 +214,20 @@ fn told(
     let message = match (answer, order.dry_run) {
         (Err(because), _) => reasons::order(because),
         (Ok(Accepted::Config), _) if kind == OrderKind::Pause => "the fleet is paused".into(),
-        (Ok(Accepted::Config), _) => "the fleet goes on".into(),
-        (Ok(Accepted::Target(to)), true) => format!("the lead would go to {to}"),
-        (Ok(Accepted::Target(to)), false) => format!("the lead goes to {to}"),
-        (Ok(Accepted::Term(term)), _) => format!("this member takes the lead under term {term}"),
+        (Ok(Accepted::Config), _) => "the fleet is resumed".into(),
+        (Ok(Accepted::Target(to)), true) => format!("leadership would move to {to}"),
+        (Ok(Accepted::Target(to)), false) => format!("leadership is moving to {to}"),
+        (Ok(Accepted::Term(term)), _) => format!("this member is taking over as the leader in term {term}"),
     };
     let why = if order.reason.is_empty() { String::new() } else { format!(" ({})", order.reason) };
     let notice = match accepted {
-        true => Notice::normal("OrderAccepted", format!("an operator asked for {verb}{why}: {message}")),
+        true => Notice::normal("OrderAccepted", format!("an administrator requested {verb}{why}: {message}")),
         false => Notice::warning(
             "OrderRefused",
-            format!("an operator asked for {verb}{why}, and nothing was changed: {message}"),
+            format!(
+                "an administrator requested {verb}{why}, but it was rejected and nothing changed: \
+                {message}"
+            ),
         ),
     };
     // Every member tells by itself when a pause begins or ends, and a dry run changes nothing: neither belongs into
@@ -256,12 +269,14 @@ mod tests {
     fn a_refusal_is_told_with_its_reason_and_stays_in_the_history() {
         let because = Err(OrderRefused::Pause(NoPause::LedBy("sheffield".parse().unwrap())));
         let (answer, happening) = told(OrderKind::Pause, &order("work"), &because, Timestamp::UNIX_EPOCH);
-        assert!(!answer.accepted && answer.id == "7" && answer.message.starts_with("sheffield leads"));
+        assert!(
+            !answer.accepted && answer.id == "7" && answer.message.contains("send the command to sheffield")
+        );
         assert!(happening.notice.warning && happening.history);
         assert_eq!(
             happening.notice.note,
-            "an operator asked for pause (work), and nothing was changed: sheffield leads, or may, and not this \
-             member: tell sheffield"
+            "an administrator requested pause (work), but it was rejected and nothing changed: this member is not \
+             the leader; send the command to sheffield, which is or may be the leader"
         );
     }
 
@@ -272,7 +287,7 @@ mod tests {
         assert!(answer.accepted && answer.target.as_deref() == Some("sheffield") && happening.history);
         let dry = OperatorOrder { dry_run: true, ..order("drill") };
         let (answer, happening) = told(OrderKind::Switchover, &dry, &to(), Timestamp::UNIX_EPOCH);
-        assert_eq!(answer.message, "the lead would go to sheffield");
+        assert_eq!(answer.message, "leadership would move to sheffield");
         assert!(!happening.history);
     }
 }

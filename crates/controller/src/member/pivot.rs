@@ -122,15 +122,15 @@ impl Session {
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..Default::default() };
         let write = self.api.patch_metadata(&self.identity.name, &params, &patch);
         if let Err(error) = self.caller.call(Verb::Patch, write).await {
-            warn!(%error, "the annotation {JOINED} is not written yet; it is tried again");
+            warn!(%error, "cannot write the annotation {JOINED}; retrying");
         }
         *last = Some(Instant::now());
     }
 
     pub(crate) fn tell_arrival(&mut self) {
         let note = format!(
-            "this object is a copy, as after clusterctl move: it joins the fleet of its original once that has left. If \
-             the whole fleet is gone, take the annotation {JOINED} off"
+            "this MultiCluster is a copy, for example from clusterctl move, and joins the fleet once the \
+             original has left. If the whole fleet is gone, remove the annotation {JOINED}"
         );
         self.history.tell(Happening::normal("Arriving", note).event_only().throttled("arriving".into()));
     }

@@ -51,15 +51,15 @@ pub(crate) struct Ready {
 /// Why preparing failed; tried again.
 #[derive(Debug, thiserror::Error)]
 enum PrepareError {
-    #[error("cannot set the finalizer: {0}")]
+    #[error("cannot add the finalizer: {0}")]
     Finalizer(CallError),
-    #[error("cannot read or write the status: {0}")]
+    #[error("cannot read or write the MultiCluster status: {0}")]
     Status(#[from] WriteError),
-    #[error("cannot find out what runs here: {0}")]
+    #[error("cannot list the payload's objects in this cluster: {0}")]
     Inventory(ApiError),
-    #[error("cannot find out what runs in the cluster that spec.apply.kubeConfig leads to: {0}")]
+    #[error("cannot list the payload's objects in the remote cluster (spec.apply.kubeConfig): {0}")]
     Elsewhere(ApiError),
-    #[error("what an earlier process stored is damaged: {0}")]
+    #[error("the election state saved in the status is corrupt: {0}")]
     Record(#[from] FieldError),
 }
 
@@ -67,9 +67,10 @@ impl PrepareError {
     /// What to show if somebody has to do something first; `None` if it may pass by itself.
     fn stall(&self, Identity { namespace, name, .. }: &Identity) -> Option<Stall> {
         let (code, remedy) = match self {
-            Self::Finalizer(error) | Self::Status(WriteError::Call(error)) => {
-                (error.code(), "the ClusterRole in deploy/install.yaml has that right".to_owned())
-            }
+            Self::Finalizer(error) | Self::Status(WriteError::Call(error)) => (
+                error.code(),
+                "Apply the ClusterRole in deploy/install.yaml, which grants this RBAC permission".to_owned(),
+            ),
             Self::Status(WriteError::Dropped(fields)) => return Some(old_crd(fields)),
             Self::Status(_) => return None,
             Self::Record(_) => {
@@ -85,8 +86,10 @@ impl PrepareError {
             }
             Self::Inventory(error) => {
                 let remedy = payload_rights(namespace, &error.to_string());
-                let message =
-                    format!("rights for the payload in namespace {namespace} are missing: {error}. {remedy}");
+                let message = format!(
+                    "the daemon lacks RBAC permissions for the payload in namespace {namespace}: \
+                        {error}. {remedy}"
+                );
                 return (error.code() == 403).then(|| Stall { reason: "Forbidden".into(), message });
             }
         };
@@ -99,16 +102,18 @@ impl PrepareError {
 /// would be a guess.
 fn record_remedy(namespace: &str, name: &str) -> String {
     format!(
-        "Until it is mended this member takes no part in its fleet: it would vote and lead by a guess. Write the right value \
-         (the other members' status.configuration is the same at the same version), or have this member forget its record \
-         and ask the others for theirs: kubectl patch multicluster {name} --namespace {namespace} --subresource=status \
-         --type=merge --patch '{FORGET_RECORD}'"
+        "This member stays out of its fleet until that is fixed, because it cannot vote or lead safely. \
+         Correct the value (other members have an identical status.configuration at the same version), \
+         or clear this member's voting record so that it fetches the records of the others: kubectl \
+         patch multicluster {name} --namespace {namespace} --subresource=status --type=merge --patch \
+         '{FORGET_RECORD}'"
     )
 }
 
 /// Of a status that came with a backup.
-const OF_ANOTHER: &str = "the status was written for another object, as after a restore or a move to another cluster: this \
-                          member forgets what it says of votes and terms, and asks the others";
+const OF_ANOTHER: &str = "the status belongs to a different MultiCluster object, for example after a \
+    restore or a move to another cluster; this member discards the saved votes and terms and fetches them \
+    from the other members";
 
 /// Everything that is read as one record.
 const FORGET_RECORD: &str = r#"{"status":{"configuration":null,"replacedConfiguration":null,"vote":null,"promise":null,"term":null,"heldTerm":null,"stopping":null,"releasedTerm":null,"unfenced":null}}"#;
@@ -116,8 +121,9 @@ const FORGET_RECORD: &str = r#"{"status":{"configuration":null,"replacedConfigur
 /// How the daemon gets what it needs for payloads in a namespace.
 pub(crate) fn payload_rights(namespace: &str, refusal: &str) -> String {
     format!(
-        "The role edit has the usual kinds (others: deploy/extra/payload-kinds.yaml): kubectl create rolebinding \
-         kube-vip-multi-cluster-payloads --namespace {namespace} --clusterrole=edit {}",
+        "The ClusterRole edit covers the common kinds (for others, see deploy/extra/payload-kinds.yaml). \
+         To grant it: kubectl create rolebinding kube-vip-multi-cluster-payloads --namespace {namespace} \
+         --clusterrole=edit {}",
         subject(refusal)
     )
 }
@@ -151,11 +157,11 @@ impl Session {
             }
             Err(PrepareError::Status(WriteError::Gone)) => {
                 // The watch will say so; until then there is nothing to do.
-                debug!("the object is gone");
+                debug!("the MultiCluster no longer exists");
                 Prepared::Wait(MAX_RETRY)
             }
             Err(error) => {
-                warn!(%error, "cannot start this member yet");
+                warn!(%error, "cannot start this member yet; retrying");
                 if let Some(stall) = error.stall(&self.identity) {
                     let object = self.object.borrow().clone();
                     self.stalled(&object, stall);
@@ -251,7 +257,7 @@ impl Session {
         if is_other_fleet {
             info!(
                 was = start.status.callsign,
-                "the callsign changed: what the other fleet agreed on is forgotten"
+                "spec.callsign changed; discarding the election state of the previous fleet"
             );
         }
         let name = cluster.map(|name| name.to_string());

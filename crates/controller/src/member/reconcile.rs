@@ -122,7 +122,7 @@ fn worker_ended(ended: &Result<(), TaskError>) -> Happening {
         Err(error) => format!(" ({})", error.to_string().chars().take(MAX_PANIC_CHARS).collect::<String>()),
     };
     let note = format!(
-        "the task that applies and deletes this member's payload ended unexpectedly{why}; it is started again"
+        "the task that applies and deletes this member's payload exited unexpectedly{why}; restarting it"
     );
     Happening::warning("PayloadWorkerEnded", note)
 }
@@ -274,7 +274,8 @@ impl Session {
             (is_over.then_some(Outcome::Departed(departure.why)), hurry)
         });
         if hurry {
-            let note = "the daemon ends before the payload would be gone, so that its pods are ended at once";
+            let note = "the daemon is shutting down before a graceful stop could finish, so the payload's \
+                pods are being terminated immediately";
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
             member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
         }
@@ -295,11 +296,12 @@ impl Session {
         let was_closed = noted.gates.closed().is_some();
         match gates.closed() {
             Some(closed) if !was_closed => {
-                let note = format!("this member is not fit to lead: {closed}");
+                let note =
+                    format!("this member is not eligible to lead because of a failing health gate: {closed}");
                 self.history.tell(Happening::warning("GateClosed", note));
             }
             None if was_closed && gates.hold() => {
-                self.history.tell(Happening::normal("GatesOpen", "all gates hold again"));
+                self.history.tell(Happening::normal("GatesOpen", "all health gates are passing again"));
             }
             Some(_) | None => {}
         }
@@ -366,7 +368,7 @@ impl Session {
         let Err(error) = self.context.joiner.probe(probe).await else { return true };
         noted.refused = Some((generation, Instant::now() + PROBE_AGAIN));
         let mut stall = cannot_join::stall(&error, &settings.callsign, self.commands(), false);
-        add_remark(&mut stall.message, ". Until then this member goes on with the settings that it had");
+        add_remark(&mut stall.message, ". Meanwhile this member keeps its previous settings");
         self.goes_on(stall);
         false
     }
@@ -380,16 +382,20 @@ impl Session {
         let (reason, note) = match self.reachability() {
             Reachability::Up if noted.api_down => {
                 noted.api_down = false;
-                return self
-                    .history
-                    .tell(Happening::normal("ApiBack", "the API server answers again, and takes writes"));
+                return self.history.tell(Happening::normal(
+                    "ApiBack",
+                    "the API server is reachable and accepting writes again",
+                ));
             }
             Reachability::Up => return,
             Reachability::Down { since, error } => {
                 let since = clock(since);
                 (
                     "ApiUnreachable",
-                    format!("the API server does not answer since {since}, so nothing is written: {error}"),
+                    format!(
+                        "API server unreachable since {since}, so this member cannot make any changes: \
+                        {error}"
+                    ),
                 )
             }
             Reachability::ReadOnly { since, error } => ("ApiReadOnly", read_only(since, &error)),
@@ -417,7 +423,7 @@ impl Session {
         if !gives_up {
             return Some(Outcome::Interrupted(end));
         }
-        info!("giving the lead up before this daemon ends");
+        info!("stepping down as leader before shutdown");
         // This shutdown is being dealt with. Were the token kept, every later wait would end at once.
         self.ends.shutdown = CancellationToken::new();
         self.depart(Why::Shutdown, ResignReason::Operator, member, noted).await;
@@ -441,7 +447,7 @@ impl Session {
     async fn depart(&mut self, why: Why, reason: ResignReason, member: &Member, noted: &mut Noted) {
         if !noted.gives_up_for(why) {
             let role = member.node.snapshot().role;
-            info!(?why, ?role, "this member gives up");
+            info!(?why, ?role, "this member is withdrawing from the election");
             noted.departure = Some(Departure::new(why, role, Instant::now()));
             member.node.tell(Command::Election(ElectionInput::Retire(reason))).await;
         }
@@ -460,7 +466,7 @@ impl Session {
         if !finalizer::is_set(&object)
             && let Err(error) = finalizer::add(&self.api, &self.caller, &object).await
         {
-            warn!(%error, "somebody took the finalizer off, and it cannot be set again");
+            warn!(%error, "the finalizer was removed from the MultiCluster and cannot be added back");
         }
         // Also of an object that is being deleted: what it waits for may be an order.
         self.obey(&object, member, &mut noted.orders).await;
@@ -490,7 +496,7 @@ impl Session {
             return None;
         }
         self.stall = None;
-        info!(?what, generation = object.metadata.generation, "the object was edited");
+        info!(?what, generation = object.metadata.generation, "the MultiCluster was edited");
         match what {
             Change::Rejoin => return Some(Outcome::Rejoin),
             Change::OtherFleet => {

@@ -12,8 +12,8 @@ const UPGRADE: &str = "flagship crd | kubectl apply --server-side --force-confli
 /// What to say of fields that the API server drops.
 pub(crate) fn old_crd(dropped: &[String]) -> Stall {
     let message = format!(
-        "the API server drops {}, which this member has to remember: the CustomResourceDefinition of MultiClusters is older \
-         than the daemon. Until it is upgraded this member promises nothing and takes no lead: {UPGRADE}",
+        "the MultiCluster CRD is older than the daemon, so the API server drops {}, which this member \
+         must persist. It cannot vote or become the leader until you upgrade the CRD: {UPGRADE}",
         dropped.join(", ")
     );
     Stall { reason: OLD_CRD.into(), message }
@@ -26,14 +26,14 @@ impl Session {
         let kept = self.recall.kept();
         let told = std::mem::replace(&mut self.told_of_memory, kept.clone());
         if kept.put_back > told.put_back {
-            let note = "an older status was put in place of this member's, as a restore does; what it has to remember was \
-                        written anew";
+            let note = "the MultiCluster status was overwritten with an older copy, for example by a \
+                restore; this member wrote its current election state back";
             self.history.tell(Happening::warning("RecordPutBack", note));
         }
         if kept.old_crd && !told.old_crd {
             let note = format!(
-                "the CustomResourceDefinition of MultiClusters is older than this daemon, so that not all of the status is \
-                 kept. Upgrade it: {UPGRADE}"
+                "the MultiCluster CRD is older than this daemon, so some status fields are dropped. \
+                 Upgrade the CRD: {UPGRADE}"
             );
             self.history.tell(Happening::warning(OLD_CRD, note));
         }
@@ -44,7 +44,8 @@ impl Session {
             false => {}
         }
         if kept.forgotten > told.forgotten {
-            let note = "the record of this member was removed: it starts anew without one, and asks the others for theirs";
+            let note = "this member's voting record was removed from its status; it restarts without one \
+                and fetches the records of the other members";
             self.history.tell(Happening::warning("RecordForgotten", note));
         }
         kept.forgotten > told.forgotten

@@ -77,12 +77,12 @@ impl Session {
         let holder = if callsign.is_scoped() { "object" } else { "namespace" };
         let (cause, condition) = match refusal {
             Refusal::Taken { namespace, name, .. } => (
-                format!("callsign {callsign} belongs to the MultiCluster {namespace}/{name}"),
-                "delete that MultiCluster",
+                format!("callsign {callsign} is already used by the MultiCluster {namespace}/{name}"),
+                "delete that MultiCluster (which stops its payload in this cluster)",
             ),
             Refusal::Annotated => (
-                format!("callsign {callsign} belonged to another {holder} while this object existed"),
-                "make sure that nobody else needs it",
+                format!("callsign {callsign} was in use by another {holder} while this MultiCluster existed"),
+                "make sure that nothing else still uses it",
             ),
         };
         let release = match is_annotated {
@@ -93,8 +93,8 @@ impl Session {
             false => String::new(),
         };
         format!(
-            "{cause}, so this one does not join. Another application needs its own spec.callsign. To move that fleet to \
-             this {holder}, {condition}{release}"
+            "{cause}, so this MultiCluster does not join the fleet. A different application needs its \
+             own spec.callsign. To move that fleet to this {holder}, {condition}{release}"
         )
     }
 }

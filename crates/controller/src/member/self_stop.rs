@@ -90,7 +90,7 @@ impl Session {
             Ok(Some(until)) => until,
             Ok(None) => return self.wait(time).await,
             Err(error) => {
-                debug!(%error, "it is not known yet whether a payload has to stop here");
+                debug!(%error, "cannot determine yet whether a payload in this cluster must be stopped");
                 return self.wait(time.min(RETRY)).await;
             }
         };
@@ -100,7 +100,7 @@ impl Session {
         }
         let mut ends = self.ends.clone();
         let stop = async {
-            let because = "this daemon cannot join its fleet, so that nobody renews the lease";
+            let because = "this daemon cannot join its fleet, so its leader lease is not being renewed";
             self.self_stop(because).await?;
             // The first search by label was cut short if it was slow. With an empty inventory it is not.
             self.self_stop(because).await
@@ -116,10 +116,7 @@ impl Session {
                 self.wait(time).await
             }
             Err(error) => {
-                warn!(
-                    error,
-                    "a payload that nobody holds the lease for is not stopped yet; it is tried again"
-                );
+                warn!(error, "payload is still running without a leader lease; retrying the stop");
                 // Soon, whatever keeps this member from joining. If it can join meanwhile, its node goes on with the
                 // stop, which is on record.
                 self.wait(time.min(RETRY)).await
@@ -178,11 +175,13 @@ impl Session {
             match tokio::time::timeout(HURRIED_RECORD, status.change(memory::begin_stop)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
-                    warn!(%error, %term, "that the payload is stopped is not recorded; it stops");
+                    warn!(%error, %term, "cannot record the stop in the status; stopping the payload anyway");
                 }
-                Err(_) => warn!(%term, "that the payload is stopped is not recorded yet; it stops"),
+                Err(_) => {
+                    warn!(%term, "timed out recording the stop in the status; stopping the payload anyway")
+                }
             }
-            let note = format!("the payload is stopped: {because} (mode Quorum)");
+            let note = format!("stopping the payload: {because} (Quorum mode)");
             self.history
                 .tell(Happening::warning("PayloadUnleased", note).under(term).throttled("unleased".into()));
         }
@@ -197,7 +196,7 @@ impl Session {
         let deleted = tokio::select! {
             deleted = deleting => deleted.map(|_| ()).map_err(|error| error.to_string()),
             // Everything was told to end, and a pod on a dead node may never be gone.
-            what = waits_too_long(tracker.subscribe()) => Err(format!("it waits for {what}")),
+            what = waits_too_long(tracker.subscribe()) => Err(format!("still waiting for {what}")),
         };
         self.endings = tracker.borrow().endings.clone();
         let left = tracker.borrow().inventory.to_status();

@@ -346,7 +346,7 @@ async fn nothing_is_deleted_without_the_replica_lease() {
     let mut bench = bench(&server).await;
     bench.session.replica_lease = ReplicaLeaseWatch::of(&watch::Sender::new(None));
     let refused = bench.session.self_stop("the test says so").await.unwrap_err();
-    assert!(refused.contains("replica lease"), "{refused}");
+    assert!(refused.contains("could not renew its Lease"), "{refused}");
     assert!(server.runs());
 }
 

@@ -97,7 +97,7 @@ impl Session {
     /// Reconciles the member until that ends, and does what follows from how it ended.
     async fn run(&mut self, mut member: Member) -> Option<End> {
         let outcome = self.reconcile(&mut member).await;
-        info!(?outcome, "this member's node ends");
+        info!(?outcome, "this member is disconnecting from its fleet");
         self.follow(outcome, member).await
     }
 
@@ -117,7 +117,7 @@ impl Session {
         };
         let farewell = match outcome {
             Outcome::Ended => {
-                let note = "this member's node ended unexpectedly; it is started again";
+                let note = "this member's election and membership task exited unexpectedly; restarting it";
                 self.history.tell(Happening::warning("NodeEnded", note));
                 None
             }
@@ -179,7 +179,7 @@ impl Session {
         if !member.ended.is_finished()
             && tokio::time::timeout(CLOSE_TIMEOUT, &mut member.ended).await.is_err()
         {
-            warn!("the node did not end in time; it is left behind");
+            warn!("timed out waiting for the election and membership task to exit; aborting it");
             member.ended.abort();
         }
         let snapshot = member.node.snapshot();

@@ -183,7 +183,10 @@ async fn a_port_that_cannot_be_had_does_not_end_the_node() {
     assert!(!member.ended.is_finished() && member.settings.port == 9990);
     let stall = session.stall.clone().unwrap();
     assert_eq!(stall.reason, "CannotListen");
-    assert!(stall.message.starts_with("cannot listen on [::]:8080") && stall.message.contains("goes on"));
+    assert!(
+        stall.message.starts_with("cannot listen on [::]:8080")
+            && stall.message.contains("keeps its previous settings")
+    );
     assert_eq!(joiner.probed.load(Ordering::Relaxed), 1, "not tried again all the time");
 
     let becomes_free = async {

@@ -193,8 +193,8 @@ impl Session {
         let Some(status) = &self.status else { return };
         match tokio::time::timeout(FLUSH_TIMEOUT, status.flush()).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => debug!(%error, "the last status was not written"),
-            Err(_) => debug!("the last status was not written in time"),
+            Ok(Err(error)) => debug!(%error, "cannot write the final status"),
+            Err(_) => debug!("timed out writing the final status"),
         }
     }
 
@@ -205,8 +205,10 @@ impl Session {
         let left = self.history.kept.inventory.len();
         if left > 0 {
             let left = objects(left);
-            let remark =
-                format!("; meanwhile the payload that runs here ({left}) stays, and others may start theirs");
+            let remark = format!(
+                "; meanwhile the payload in this cluster ({left}) is left running, and another \
+                    member may start a second copy"
+            );
             add_remark(&mut stall.message, &remark);
         }
         self.goes_on(stall);
@@ -303,7 +305,10 @@ impl Session {
                 self.link_failures.hear(&event);
                 self.history.tell_node(&event);
             }
-            Err(RecvError::Lagged(lost)) => warn!(lost, "events of the node were lost"),
+            Err(RecvError::Lagged(lost)) => warn!(
+                lost,
+                "some election and membership events were dropped and are missing from the history"
+            ),
             // The node has ended; `reconcile` sees that on `member.ended`.
             Err(RecvError::Closed) => {}
         }
@@ -343,9 +348,10 @@ impl Session {
             (
                 Reachability::Up,
                 Some(Reachability::Down { since, error } | Reachability::ReadOnly { since, error }),
-            ) => {
-                Reachability::Down { since, error: format!("the cluster of spec.apply.kubeConfig: {error}") }
-            }
+            ) => Reachability::Down {
+                since,
+                error: format!("in the remote cluster (spec.apply.kubeConfig): {error}"),
+            },
             (own, _) => own,
         }
     }

@@ -53,7 +53,7 @@ pub(crate) async fn try_to_stop(
             }
             Err(error) => {
                 if refused_before && tell(&unable, Some(error.clone())) {
-                    warn!(error, "this replica waits to take over, and could not stop the payload now");
+                    warn!(error, "this standby replica would be unable to stop the payload if it took over");
                 }
                 refused_before = true;
                 tokio::time::sleep(SOON).await;

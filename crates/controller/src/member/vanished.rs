@@ -94,8 +94,9 @@ impl Session {
         let mut lost = self.ends.lost.clone();
         tokio::select! {
             () = self.retry_stop(&last, status, &tracker) => {}
-            () = until(&mut lost, Option::is_some) => info!("another replica continues the stop"),
-            () = sleep(GIVE_UP_AFTER) => warn!("giving up on the payload of a deleted MultiCluster; delete it by hand"),
+            () = until(&mut lost, Option::is_some) => info!("another daemon replica is continuing to stop the payload"),
+            () = sleep(GIVE_UP_AFTER) => warn!("gave up stopping the payload of a deleted MultiCluster; \
+                delete its workloads manually, but keep its PVCs and other data"),
         }
     }
 
@@ -104,7 +105,7 @@ impl Session {
         loop {
             let current = current(&self.api, &self.caller, &self.identity.name).await;
             if current.as_ref().is_some_and(|new| new.uid() == last.uid() || adopts(new, last)) {
-                info!("a MultiCluster of this name exists and takes the payload over");
+                info!("a MultiCluster with this name exists and adopts the payload");
                 // In case the watch has lost sight of it.
                 return self.context.relist.request();
             }

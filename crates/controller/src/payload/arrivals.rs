@@ -90,7 +90,7 @@ impl Steps {
                 Ok(Event::Apply(object) | Event::InitApply(object)) => object,
                 Ok(Event::Delete(_) | Event::Init | Event::InitDone) => continue,
                 Err(error) => {
-                    debug!(%error, "cannot watch for payload that appears");
+                    debug!(%error, "cannot watch for new payload objects");
                     continue;
                 }
             };
@@ -98,7 +98,8 @@ impl Steps {
             let id = ObjectId { group: kind.group, kind: kind.kind, namespace, name };
             let stays = self.tracker.borrow().stayed.contains_key(&id);
             if object.metadata.deletion_timestamp.is_none() && !stays && self.is_new(object.uid()) {
-                info!(%id, "here though no payload is to run here; looking what it is");
+                info!(%id, "found a payload object although the payload should not run in this cluster; \
+                    inspecting it");
                 found = true;
             }
         }

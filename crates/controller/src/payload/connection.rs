@@ -35,7 +35,7 @@ pub(crate) fn home(context: &Context) -> Cluster {
 pub(crate) async fn ask_whether_there(cluster: Cluster, caller: Caller) {
     loop {
         if let Err(error) = caller.call(request::Verb::Get, cluster.client().apiserver_version()).await {
-            debug!(%error, "the payload's cluster does not answer");
+            debug!(%error, "the payload's remote cluster is unreachable");
         }
         tokio::time::sleep(LOCAL_LEASE_POLL).await;
     }

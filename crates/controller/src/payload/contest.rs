@@ -75,8 +75,8 @@ impl Contests {
         self.unrest.insert(id.clone(), Unrest { looked: now, pause, written_back });
         let rival = rival.filter(|_| written_back >= FIGHT)?;
         let sentence = format!(
-            "{id}: {rival} is changed again as often as it is put back, which is done less and less often: take the field out \
-             of the payload, or keep the other one from it"
+            "{id}: another controller keeps changing {rival} after each correction, so corrections are \
+             backing off: remove the field from the payload, or stop that controller from changing it"
         );
         let is_new = self.fights.insert(id.clone(), sentence.clone()).is_none();
         is_new.then_some(sentence)

@@ -111,7 +111,7 @@ impl Steps {
             Err(error) => {
                 let error = error.to_string();
                 if pods.is_some() && self.progress.borrow().error.as_ref() != Some(&error) {
-                    warn!(error, %term, "the payload has to end at once and does not yet; it is tried again");
+                    warn!(error, %term, "the payload must stop immediately but has not stopped yet; retrying");
                 }
                 self.failed(target, &error)
             }
@@ -148,20 +148,21 @@ impl Steps {
             }
             // What stays is known only from a whole look.
             Some(error) => {
-                warn!(error, "cannot look everywhere for what arrived late");
+                warn!(error, "cannot list all kinds while searching for leftover payload objects");
                 self.tracker.send_modify(|progress| progress.inventory.unite(&found.leftovers));
             }
         }
         let left = self.tracker.borrow().inventory.ids();
         if !left.is_empty() {
-            info!(objects = left.len(), "removing what an earlier lead left behind");
+            info!(objects = left.len(), "deleting payload objects left over from an earlier term");
             let permits = self.write_permits(overtaken);
             match self.delete(&permits, target, self.grace_beside_another()).await {
                 Ok(()) => {
                     let (gone, stayed) = gone_and_stayed(&left, &self.tracker.borrow());
                     if gone > 0 {
                         let gone = objects(gone);
-                        let note = format!("what an earlier lead had left behind is gone: {gone}{stayed}");
+                        let note =
+                            format!("deleted payload objects left over from an earlier term: {gone}{stayed}");
                         self.happenings.tell(Happening::normal("LeftoversDeleted", note));
                     }
                 }
@@ -209,7 +210,7 @@ impl Steps {
         let permits = self.write_permits(overtaken);
         let pruned = self.cluster.prune_kept_services(&plan, prune, &permits, SERVICE_TIMEOUT, &self.tracker);
         let Some(Err(error)) = overtaken.run_until_cancelled(pruned).await else { return kept() != before };
-        warn!(%error, "cannot delete a kept Service yet");
+        warn!(%error, "cannot delete a retained Service yet; retrying");
         true
     }
 
@@ -239,7 +240,10 @@ impl Steps {
             let found =
                 self.cluster.discover_owned(&self.owner, discovery::reach(&self.context), &kinds).await?;
             if !found.is_empty() {
-                warn!(objects = found.len(), "objects of the payload appeared while it was deleted");
+                warn!(
+                    objects = found.len(),
+                    "new payload objects appeared during deletion; deleting them too"
+                );
                 self.tracker.send_modify(|progress| progress.inventory.unite(&found));
                 result = self.delete_known(permits, target, pods).await;
             }
@@ -278,7 +282,8 @@ impl Steps {
 
     fn stuck(&self, object: &str, waited: Duration) {
         if self.progress.borrow().stuck.as_deref() != Some(object) {
-            let note = format!("{object} was deleted {} ago and is not gone", format_duration(waited));
+            let note =
+                format!("{object} is stuck terminating; it was deleted {} ago", format_duration(waited));
             self.happenings.tell(Happening::warning("DeleteStuck", note));
         }
         self.report(|progress| progress.stuck = Some(object.to_owned()));
@@ -290,8 +295,8 @@ pub(crate) fn gone_and_stayed(deleted: &[ObjectId], progress: &Progress) -> (usi
     let stayed: Vec<&ObjectId> = deleted.iter().filter(|id| progress.stayed.contains_key(id)).collect();
     let sentence = match stayed.len() {
         0 => String::new(),
-        1 => format!("; {} stays", names(&stayed)),
-        _ => format!("; {} stay", names(&stayed)),
+        1 => format!("; {} is retained", names(&stayed)),
+        _ => format!("; {} are retained", names(&stayed)),
     };
     (deleted.len() - stayed.len(), sentence)
 }
@@ -338,8 +343,11 @@ mod tests {
             gone_and_stayed(&deleted, &Progress { stayed, ..Default::default() })
         };
         assert_eq!(told(&[]), (3, String::new()));
-        assert_eq!(told(&[claim("a"), claim("old")]), (2, "; PersistentVolumeClaim default/a stays".into()));
-        let two = "; PersistentVolumeClaim default/a, PersistentVolumeClaim default/b stay";
+        assert_eq!(
+            told(&[claim("a"), claim("old")]),
+            (2, "; PersistentVolumeClaim default/a is retained".into())
+        );
+        let two = "; PersistentVolumeClaim default/a, PersistentVolumeClaim default/b are retained";
         assert_eq!(told(&deleted[..2]), (1, two.into()));
     }
 

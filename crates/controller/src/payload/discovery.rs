@@ -170,7 +170,7 @@ pub(crate) async fn sweep(
         Ok((found, unseen)) => {
             let (refused, failed): (Vec<_>, Vec<_>) =
                 unseen.into_iter().partition(|error| error.code() == 403);
-            refused.iter().for_each(|error| debug!(%error, "may not look for what arrived"));
+            refused.iter().for_each(|error| debug!(%error, "no permission to list a kind while searching for leftover payload objects"));
             (found, failed.first().map(ToString::to_string))
         }
         Err(error) => (Found::default(), Some(error.to_string())),

@@ -182,7 +182,7 @@ fn seen(watch: usize, resource: &ApiResource, event: Result<Event<Object>, Strin
         Ok(Event::Apply(object) | Event::InitApply(object)) => (object, false),
         Ok(Event::Delete(object)) => (object, true),
         Err(error) => {
-            debug!(kind = resource.kind, %error, "watch of the payload interrupted");
+            debug!(kind = resource.kind, %error, "watch on payload objects interrupted; retrying");
             return Seen::Failed;
         }
     };

@@ -84,7 +84,7 @@ async fn look(
             }
             Err(error) => {
                 // An API server that does not answer makes the member unfit in any case.
-                debug!(%error, "cannot look at the gates");
+                debug!(%error, "cannot read the health gates; retrying");
                 LOOK_AGAIN
             }
         };

@@ -93,11 +93,11 @@ impl Steps {
             }
             Err(Refusal::Failed(error)) => return self.failed(run.target, &error),
             Err(Refusal::Blocked(error)) => {
-                info!(error, "nothing is written before the hook succeeds");
+                info!(error, "the payload is not applied until the beforePromote hook succeeds");
                 return Next::Retry;
             }
             Err(Refusal::Denied(why)) => {
-                info!(why, "payload writes are not permitted now");
+                info!(why, "this member is not currently allowed to write the payload; retrying");
                 return Next::Retry;
             }
         }
@@ -121,7 +121,7 @@ impl Steps {
             progress.error = None;
         });
         if let Some(Err(error)) = overtaken.run_until_cancelled(self.observe(None)).await {
-            info!(error, "a suspended payload cannot be looked at now");
+            info!(error, "cannot read the state of the suspended payload");
         }
         Next::Rest(SUSPENDED_LOOK)
     }
@@ -151,7 +151,7 @@ impl Steps {
         // same.
         tokio::select! {
             biased;
-            () = overtaken.cancelled() => return Err(Refusal::Denied("another directive came".into())),
+            () = overtaken.cancelled() => return Err(Refusal::Denied("cancelled because this member's role or spec changed".into())),
             asked = self.before_promote(term, resumed, target) => asked.map_err(Refusal::Blocked)?,
         }
         let before = self.progress.borrow().applied;
@@ -186,7 +186,11 @@ impl Steps {
         let pruned = match pruned {
             Ok(pruned) => pruned,
             Err(DeleteError::Denied(why)) => return Err(Refusal::Denied(why.to_string())),
-            Err(error) => return Ok(Some(Rest::NotPruned(format!("cannot prune: {error}")))),
+            Err(error) => {
+                return Ok(Some(Rest::NotPruned(format!(
+                    "cannot prune objects that were removed from the payload: {error}"
+                ))));
+            }
         };
         self.accepted();
         self.report(|progress| progress.error = None);
@@ -255,12 +259,12 @@ impl Steps {
         let written = created + updated + pruned;
         if written == 0 {
             if first && resumed {
-                info!(%term, objects = kept, "the payload runs as it should; nothing was touched");
+                info!(%term, objects = kept, "the payload is already up to date; nothing was changed");
             }
             return;
         }
         let mut note =
-            format!("payload applied under term {term} in {}: {created} created", format_duration(took));
+            format!("payload applied in term {term}, took {}: {created} created", format_duration(took));
         for (count, what) in [(updated, "updated"), (pruned, "pruned"), (kept, "unchanged")] {
             if count > 0 {
                 note.push_str(&format!(", {count} {what}"));

@@ -124,7 +124,7 @@ where
             Seen::Changed
         }
         Err(error) => {
-            debug!(%error, "a source of the payload cannot be watched now");
+            debug!(%error, "cannot watch a Secret or ConfigMap of spec.payloadFrom; retrying");
             Seen::Failed
         }
     });

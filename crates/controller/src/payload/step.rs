@@ -208,7 +208,7 @@ impl Steps {
     /// Shows an error that is tried again, and counts it.
     pub(crate) fn failed(&self, target: &Target, error: &impl ToString) -> Next {
         let error = error.to_string();
-        debug!(error, "payload step failed");
+        debug!(error, "payload reconciliation failed; retrying");
         self.context.observer.reconcile_error(&target.settings.callsign, &self.member());
         self.report(|progress| progress.error = Some(error));
         Next::Retry

@@ -152,7 +152,8 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
     let protected = conditions::get(&status.conditions, ConditionType::SplitBrainProtected);
     match protected.is_some_and(|protected| protected.reason == CANNOT_STOP) {
         true => Stops::Refused(
-            "an earlier process of the daemon tried in vain, and this one has yet to try".into(),
+            "the previous daemon process failed this check, and the current one has not repeated it yet"
+                .into(),
         ),
         false => Stops::NotAsked,
     }
@@ -205,7 +206,9 @@ pub(crate) async fn try_to_stop(
             match replica_lease.held_until() {
                 Some(_) => Ok(tried),
                 None if planted::has(PlantedBug::ReadsAreEnough) => Ok(tried),
-                None => Err("the replica lease was not renewed in time, so deletes may fail too".into()),
+                None => {
+                    Err("the daemon could not renew its own Lease in time, so deletes may fail too".into())
+                }
             }
         });
         let tried: Result<_, String> = match tokio::time::timeout(SOON, &mut trial).await {
@@ -225,7 +228,7 @@ pub(crate) async fn try_to_stop(
                 trials.pause().await;
             }
             Err(error) => {
-                debug!(error, "the payload could not be stopped now");
+                debug!(error, "dry run failed: this member would be unable to stop the payload");
                 // One answer says nothing: an API server that has just started refuses what it takes a moment later.
                 if refused_before {
                     note(&progress, Stops::Refused(error));

@@ -205,7 +205,7 @@ impl Steps {
                 }
             }
             Err(error) => {
-                info!(%error, "the payload that runs was changed and cannot be put right yet");
+                info!(%error, "cannot correct payload drift yet; retrying");
                 due.iter().for_each(|id| upkeep.changed(id.clone()));
                 upkeep.failed = true;
                 self.report(|progress| progress.error = Some(error.to_string()));

@@ -41,8 +41,9 @@ impl Steps {
     pub(crate) async fn care_for_volumes(&self, care: &mut VolumeCare, run: Run<'_>) {
         let permits = self.write_permits(run.overtaken);
         let restored = self.cluster.restore_volumes(&self.owner, &permits, &self.tracker).await;
-        let mut is_pending =
-            restored.inspect_err(|error| info!(%error, "cannot restore volumes yet")).unwrap_or(true);
+        let mut is_pending = restored
+            .inspect_err(|error| info!(%error, "cannot restore the payload's retained volumes yet; retrying"))
+            .unwrap_or(true);
         let inventory = self.tracker.borrow().inventory.clone();
         if inventory.iter().any(|(id, _)| id.is_custom_resource()) {
             let found = self.cluster.volumes_at_risk(&self.owner, &inventory, VolumeAccess::DryRun).await;

@@ -38,7 +38,7 @@ pub(crate) async fn keep_warm(steps: Arc<Steps>, mut targets: watch::Receiver<Ta
             let result = round(&steps, is_wanted.then_some(&target), &mut warmth).await;
             is_clean = !is_wanted && result.is_ok();
             if let Err(error) = result {
-                debug!(%error, "cannot pull the payload's images now");
+                debug!(%error, "cannot pre-pull the payload's images");
             }
         }
         report(&steps, if is_wanted { warmth.failures() } else { Vec::new() });

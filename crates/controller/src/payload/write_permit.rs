@@ -75,7 +75,7 @@ impl<N: Node> WritePermits<N> {
     /// Whether the step is still wanted, and until when the replica lease lets it write.
     fn still_wanted(&self) -> Result<Instant, Denied> {
         match self.overtaken.is_cancelled() {
-            true => Err(Denied::Refused("another directive came".into())),
+            true => Err(Denied::Refused("cancelled because this member's role or spec changed".into())),
             false if self.chain.hurried => self.replica_lease.may_stop_until().ok_or_else(not_renewed),
             false => self.replica_lease.held_until().ok_or_else(not_renewed),
         }
@@ -119,7 +119,7 @@ impl ChainRecord {
             // however much this stop hurries (E73).
             Some(Err(error @ WriteError::TakenOver(_))) => return Err(Denied::Refused(error.to_string())),
             Some(Err(error)) => Some(error.to_string()),
-            None => Some(format!("not within {}", format_duration(HURRIED_RECORD))),
+            None => Some(format!("timed out after {}", format_duration(HURRIED_RECORD))),
         };
         match why {
             Some(why) if self.hurried => {
@@ -129,12 +129,13 @@ impl ChainRecord {
                 warn!(
                     why,
                     objects = objects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-                    "deleted at once, before it is recorded: should this process end now, the next one may not know of these"
+                    "deleting objects urgently without first recording them in the status; if this \
+                     process exits now, the next one may not know about them"
                 );
             }
             Some(why) => {
                 return Err(Denied::Refused(format!(
-                    "what is to be deleted could not be recorded first: {why}"
+                    "cannot record the objects in the status before deleting them: {why}"
                 )));
             }
             None => {}
@@ -145,7 +146,10 @@ impl ChainRecord {
 }
 
 fn not_renewed() -> Denied {
-    Denied::Refused("the replica lease was not renewed in time: another process may have it".into())
+    Denied::Refused(
+        "this daemon replica could not renew its Lease in time, so another replica may have taken over"
+            .into(),
+    )
 }
 
 #[async_trait::async_trait]
@@ -200,7 +204,7 @@ impl DeletePermits {
         status: StatusHandle,
     ) -> Self {
         let chain = Some(ChainRecord { hurried: true, ..ChainRecord::new(tracker, status) });
-        Self { replica_lease, chain, why_nothing_else: "nobody holds the lease for this payload" }
+        Self { replica_lease, chain, why_nothing_else: "this member holds no leader lease for the payload" }
     }
 }
 

@@ -30,7 +30,7 @@ pub(crate) async fn look_out(client: Client, caller: Caller, told: watch::Sender
             }
             // Without the right to look nothing is claimed of it.
             Err(error) => {
-                debug!(%error, "cannot find out where the API server runs");
+                debug!(%error, "cannot determine which nodes the API server runs on");
                 AFTER_FAILURE
             }
         };

@@ -224,7 +224,7 @@ impl ReplicaLease {
                         info!(
                             lease = self.name,
                             holder = self.holder_seen(),
-                            "another process serves this member; waiting"
+                            "another daemon replica holds this member's Lease; waiting as a standby"
                         );
                     }
                     // The old value goes only now, so the wait for one process Lease is not interrupted.
@@ -241,14 +241,18 @@ impl ReplicaLease {
                     }
                 }
                 Err(error) => {
-                    warn!(lease = self.name, %error, "cannot read the lease");
+                    warn!(lease = self.name, %error, "cannot read the Lease");
                     // Its holder could not renew it either.
                     unchanged_since = Instant::now();
                     Some(self.timing.renewal)
                 }
             };
             let Some(wait) = wait else {
-                info!(lease = self.name, holder = self.holder, "lease taken");
+                info!(
+                    lease = self.name,
+                    holder = self.holder,
+                    "acquired the Lease; this replica is now active for the member"
+                );
                 return;
             };
             self.tell_holder();
@@ -302,7 +306,7 @@ impl ReplicaLease {
     async fn take(&mut self, unchanged_since: &mut Instant) -> Option<Duration> {
         let was_absent = self.seen.is_none();
         let error = self.write(true).await.err()?;
-        debug!(lease = self.name, %error, "cannot take the lease");
+        debug!(lease = self.name, %error, "cannot acquire the Lease");
         if matches!(error, CallError::Timeout(_)) {
             // Writes hang, so the holder could not renew either: it goes first when they work again.
             *unchanged_since = Instant::now();
@@ -374,7 +378,7 @@ impl ReplicaLease {
     pub(crate) async fn look(&mut self) -> bool {
         let read = self.read().await;
         if let Err(error) = &read {
-            debug!(lease = self.name, %error, "cannot read the lease");
+            debug!(lease = self.name, %error, "cannot read the Lease");
         }
         read.is_ok()
     }
@@ -400,7 +404,7 @@ impl ReplicaLease {
             )
             .await
         {
-            debug!(lease = self.name, %error, "lease not released; it runs out");
+            debug!(lease = self.name, %error, "cannot release the Lease; it will expire");
         }
     }
 
@@ -413,7 +417,7 @@ impl ReplicaLease {
         if let Err(error) =
             self.caller.call_within(RENEWAL_TIMEOUT, Verb::Delete, self.api.delete(&self.name, &params)).await
         {
-            debug!(lease = self.name, %error, "lease not removed");
+            debug!(lease = self.name, %error, "cannot delete the Lease");
         }
     }
 
@@ -437,7 +441,10 @@ impl ReplicaLease {
         self.relist.api_answered();
         let Some(revision) = self.version().and_then(|version| version.parse().ok()) else { return };
         if revision < std::mem::replace(&mut self.revision, revision) {
-            warn!(lease = self.name, "the resource version went back, as after an etcd restore; relisting");
+            warn!(
+                lease = self.name,
+                "the resourceVersion went backwards, probably after an etcd restore; relisting"
+            );
             self.relist.request();
         }
     }

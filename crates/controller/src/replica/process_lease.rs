@@ -63,7 +63,7 @@ impl ProcessLeases {
         if let Err(error) =
             self.caller.call_within(TIMEOUT, Verb::Delete, self.api.delete(name, &params)).await
         {
-            debug!(lease = name, %error, "process Lease not deleted");
+            debug!(lease = name, %error, "cannot delete a replica's Lease");
         }
     }
 
@@ -78,7 +78,12 @@ impl ProcessLeases {
                     } else if unchanged_since.elapsed() >= LOCAL_LEASE {
                         lease.spec.get_or_insert_default().holder_identity = Some(String::new());
                         match self.write(&lease).await {
-                            Ok(_) => return info!(lease = name, "revoked the Lease of a silent replica"),
+                            Ok(_) => {
+                                return info!(
+                                    lease = name,
+                                    "revoked the Lease of an unresponsive daemon replica"
+                                );
+                            }
                             // Writes hang, so the holder could not renew either: it goes first when they work again.
                             Err(CallError::Timeout(_)) => unchanged_since = Instant::now(),
                             Err(error) => debug!(lease = name, %error, "cannot revoke the Lease"),
@@ -87,7 +92,7 @@ impl ProcessLeases {
                 }
                 Ok(_) => return,
                 Err(error) => {
-                    warn!(lease = name, %error, "cannot read the lease");
+                    warn!(lease = name, %error, "cannot read the Lease; retrying");
                     unchanged_since = Instant::now();
                 }
             }
@@ -144,7 +149,10 @@ impl Keeper<'_> {
                     return Some(self.write(live.clone()).await.unwrap_or(live));
                 }
                 Ok(_) => {
-                    warn!(lease = lease.name_any(), "this replica's Lease has ended; creating a new one");
+                    warn!(
+                        lease = lease.name_any(),
+                        "this replica's Lease was revoked or deleted; creating a new one"
+                    );
                 }
             }
         }
@@ -154,7 +162,7 @@ impl Keeper<'_> {
         lease.spec = Some(LeaseSpec { acquire_time: Some(MicroTime(now)), ..LeaseSpec::default() });
         let created = self.write(lease).await;
         if let Err(error) = &created {
-            warn!(%error, "cannot create this replica's Lease; renewing one for each member");
+            warn!(%error, "cannot create this replica's shared Lease; falling back to renewing one Lease per member");
             self.directory.send_modify(|directory| (directory.own, directory.has_failed) = (None, true));
         }
         created.ok()
@@ -179,7 +187,7 @@ impl Keeper<'_> {
             directory.renewed(&lease, sent);
         });
         if was_restored {
-            warn!("the resource version went back, as after an etcd restore; relisting");
+            warn!("the resourceVersion went backwards, probably after an etcd restore; relisting");
             self.leases.relist.request();
         }
         Ok(lease)

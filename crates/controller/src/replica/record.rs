@@ -12,7 +12,7 @@ const CLAIMS_ANNOTATION: &str = "kube-vip.io/claims";
 /// Causes that one process Lease spells out, and their length: annotations may have 256 KiB in all.
 const MAX_CAUSES: usize = 32;
 const MAX_CAUSE_CHARS: usize = 512;
-const OMITTED_CAUSE: &str = "its log has the cause";
+const OMITTED_CAUSE: &str = "see that replica's log for the cause";
 
 /// What a replica does, as its process Lease tells the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -203,14 +203,14 @@ impl Replicas {
                     }
                     Err(error) => {
                         if refusal_code(&error) == Some(403) && !std::mem::replace(&mut has_warned, true) {
-                            warn!(%error, "no permission to list and watch Leases, so each member renews its own: \
-                                           apply the current deploy/rbac.yaml");
+                            warn!(%error, "missing RBAC permission to list and watch Leases, so each member \
+                                renews its own Lease: apply the current deploy/rbac.yaml");
                         }
                         self.directory.send_modify(|known| known.has_failed = true);
                     }
                 }
             }
-            debug!("the watch on Leases is behind; restarting it");
+            debug!("the watch on Leases is lagging; restarting it");
             // On a busy API server the list itself may be that slow, and has to get the time to finish.
             patience =
                 if began.elapsed() < patience * 2 { (patience * 2).min(MAX_PATIENCE) } else { MAX_LAG };

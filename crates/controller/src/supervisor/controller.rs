@@ -192,7 +192,7 @@ impl Controller {
     /// Hands an object to its worker, a new one if there is none for this very object.
     fn apply(&mut self, object: MultiCluster) -> Option<Key> {
         let Some(identity) = Identity::of(&object) else {
-            warn!(name = ?object.metadata.name, "an object without uid, namespace or valid name is ignored");
+            warn!(name = ?object.metadata.name, "ignoring a MultiCluster that has no UID, namespace or valid name");
             return None;
         };
         let key = key(&identity);
@@ -228,7 +228,7 @@ impl Controller {
             if let Some(before) = before {
                 before.gone.cancel();
                 if let Err(error) = before.task.await {
-                    warn!(%error, "the worker before this one failed");
+                    warn!(%error, "the previous worker for this MultiCluster failed");
                 }
             }
             worker.run().await;
@@ -265,7 +265,7 @@ impl Controller {
         let mut workers = self.workers;
         let all = futures::future::join_all(workers.values_mut().map(|entry| &mut entry.task));
         if tokio::time::timeout(HANDOVER_TIMEOUT + END_TIMEOUT, all).await.is_err() {
-            warn!("not every member ended in time");
+            warn!("timed out waiting for all members to shut down");
         }
         if let Some(replicas) = &self.shared.replicas {
             replicas.stop().await;
@@ -282,15 +282,17 @@ fn tell_interrupted(error: &watcher::Error) {
         {
             let cause = match status.code {
                 403 => {
-                    "this daemon may not watch MultiClusters, and waits for the rights that flagship install prints"
+                    "missing RBAC permission to watch MultiClusters; retrying. Apply the RBAC objects \
+                     that flagship install prints"
                 }
                 _ => {
-                    "this cluster has no CustomResourceDefinition of MultiClusters, and the daemon waits for it: flagship crd | kubectl apply --server-side -f -"
+                    "the MultiCluster CRD is not installed; retrying. To install it: flagship crd | \
+                     kubectl apply --server-side -f -"
                 }
             };
             warn!(error = status.message.trim(), "{cause}");
         }
-        _ => warn!(%error, "watch of MultiClusters interrupted; it is taken up again"),
+        _ => warn!(%error, "watch on MultiClusters interrupted; retrying"),
     }
 }
 

@@ -84,7 +84,9 @@ async fn round(context: &Context, caller: &Caller, passed: &mut BTreeSet<String>
             passed.insert(uid);
             continue;
         };
-        problems.push(format!("could not serve {namespace}/{name}: {problem}"));
+        problems.push(format!(
+            "this replica would be unable to manage MultiCluster {namespace}/{name}: {problem}"
+        ));
         unservable.extend(matches!(problem, Problem::CannotJoin(_)).then_some(uid));
     }
     tell(&context.unservable, unservable);
@@ -197,7 +199,9 @@ impl Check<'_> {
             (Inventory::from_status(&self.status.inventory), &self.identity.namespace);
         let outside = inventory.iter().find(|(id, _)| id.namespace != *namespace);
         if let Some((id, _)) = outside.filter(|_| !self.context.options.allow_cross_namespace) {
-            return Err(Problem::Other(format!("{id} needs --allow-cross-namespace")));
+            return Err(Problem::Other(format!(
+                "{id} is outside the MultiCluster's namespace, which needs --allow-cross-namespace"
+            )));
         }
         // RBAC differs by kind and namespace, so one object of each is enough.
         let (mut seen, mut sample) = (BTreeSet::new(), Inventory::default());

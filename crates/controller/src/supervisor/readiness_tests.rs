@@ -131,5 +131,5 @@ async fn an_unable_pod_takes_the_lease_last_even_after_outages() {
 #[tokio::test(start_paused = true)]
 async fn a_pod_without_the_clusters_name_does_not_replace_one_that_has_it() {
     let scoped = json!({"spec": {"callsign": "./web"}, "status": {"member": "east"}});
-    assert!(verdict(&scoped, None).await.unwrap_err().contains("no --cluster-name"));
+    assert!(verdict(&scoped, None).await.unwrap_err().contains("without --cluster-name"));
 }

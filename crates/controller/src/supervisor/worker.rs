@@ -70,10 +70,15 @@ impl Worker {
         let object = self.object.borrow().clone();
         if finalizer::is_let_go(&object) {
             let held_by = object.finalizers().join(", ");
-            return span
-                .in_scope(|| info!(held_by, "this MultiCluster is being deleted and is not held here"));
+            return span.in_scope(|| {
+                info!(
+                    held_by,
+                    "this MultiCluster is being deleted and no longer has \
+                    Flagship's finalizer; ignoring it"
+                )
+            });
         }
-        span.in_scope(|| info!("serving a MultiCluster"));
+        span.in_scope(|| info!("managing this MultiCluster"));
         self.serve().instrument(span).await;
     }
 
@@ -137,7 +142,7 @@ impl Worker {
                     never = self.pass_on_gone(&gone, &recall) => match never {},
                 }
             };
-            info!(?end, "stopped serving this member");
+            info!(?end, "stopped managing this MultiCluster");
             if end == End::Gone {
                 Box::pin(session.stop_vanished()).await;
             }
@@ -152,7 +157,7 @@ impl Worker {
                     self.leave(&mut session, &caller).await;
                 }
                 (Ok(_), End::Replaced) => continue,
-                (Err(error), _) => warn!(%error, "the task that renews the lease failed; the lease runs out"),
+                (Err(error), _) => warn!(%error, "the Lease renewal task failed; the Lease will expire"),
             }
             return;
         }
@@ -171,7 +176,7 @@ impl Worker {
             Some(lease) = OptionFuture::from(stuck) => Some(lease),
         };
         let Some(lease) = lease else {
-            return info!("another replica serves this member now; the payload runs on");
+            return info!("another daemon replica has taken over this member; the payload keeps running");
         };
         session.replica_lease = lease.watch();
         let (lost_out, mut lost_to) = watch::channel(None);
@@ -180,9 +185,9 @@ impl Worker {
         loop {
             let stopping = async {
                 while let Err(error) =
-                    session.self_stop("the daemon ends and no other replica takes over").await
+                    session.self_stop("the daemon is shutting down and no other replica is taking over").await
                 {
-                    warn!(error, "the payload is not stopped yet; it is tried again");
+                    warn!(error, "cannot stop the payload yet; retrying");
                     tokio::time::sleep(RETRY).await;
                 }
             };
@@ -191,12 +196,12 @@ impl Worker {
                 () = until(&mut lost_to, Option::is_some) => false,
             };
             if !is_stopped {
-                info!("another replica took over meanwhile");
+                info!("another daemon replica took over while the payload was being stopped");
                 break;
             }
             match session.release_lead(lost_to.clone()).await {
                 Ok(()) => break,
-                Err(RunsAgain) => warn!("something of the payload is here again; it is stopped again"),
+                Err(RunsAgain) => warn!("payload objects have reappeared; stopping the payload again"),
             }
         }
         stop.cancel();
@@ -382,7 +387,8 @@ impl Worker {
                     match self.context.joiner.wait_at(probe).await {
                         Ok(answer) => *waiting = Some(answer),
                         Err(error) => {
-                            debug!(%error, "not answering while another replica acts");
+                            debug!(%error, "this standby replica cannot listen for peers while another \
+                                replica is active");
                             // A port that is taken is not tried again: the acting replica has it, and needs it back
                             // when it frees it for a moment to join anew.
                             again = error.is_about_certificates();
@@ -415,11 +421,17 @@ async fn leaves_payload(session: &mut Session) -> bool {
     match tokio::time::timeout(RELIEF, session.may_need_self_stop()).await {
         Ok(leaves) => leaves,
         Err(_) if session.left_nothing => {
-            warn!("the API server does not answer; nothing that needs a lease ran here when it last did");
+            warn!(
+                "API server unreachable at shutdown; at last contact this cluster ran no payload that \
+                needs a leader lease"
+            );
             false
         }
         Err(_) => {
-            warn!("the API server does not say whether a payload runs on here; asking until it does");
+            warn!(
+                "API server unreachable at shutdown, so it is unknown whether a payload is still running; \
+                retrying until it responds"
+            );
             session.may_need_self_stop().await
         }
     }

@@ -200,7 +200,7 @@ impl Follower {
 
     fn may_write(&self) -> Result<(), Astray> {
         if self.replica_lease.held_until().is_none() || self.node.snapshot().name_in_use {
-            return Err(not_written("another process may serve this member"));
+            return Err(not_written("another daemon replica may have taken over this member"));
         }
         Ok(())
     }
@@ -223,7 +223,7 @@ pub(crate) fn not_started() -> Astray {
 fn not_written(why: &str) -> Astray {
     Astray {
         reason: "EndpointsNotWritten",
-        message: format!("the Services of spec.follow are not kept up to date: {why}"),
+        message: format!("cannot update the EndpointSlices of the Services in spec.follow: {why}"),
     }
 }
 
@@ -233,7 +233,8 @@ impl From<CallError> for Astray {
             return not_written(&error.to_string());
         }
         let message = format!(
-            "the daemon may not write EndpointSlices in this namespace; deploy/extra/follow.yaml has the rights ({error})"
+            "the daemon has no RBAC permission to write EndpointSlices in this namespace: apply \
+             deploy/extra/follow.yaml ({error})"
         );
         Self { reason: "FollowForbidden", message }
     }

@@ -89,7 +89,7 @@ impl Route<'_> {
         };
         let service = &self.follow.service;
         let outcome = self.traffic_policy().and(self.doubts()).and(outcome);
-        let outcome = outcome.map(|place| format!("Service {service} leads to {place}"));
+        let outcome = outcome.map(|place| format!("Service {service} routes to {place}"));
         (slices::marked(wanted, self.identity, service, leader), outcome)
     }
 
@@ -105,19 +105,19 @@ impl Route<'_> {
 
     fn ports(&self) -> Result<&[ServicePort], Astray> {
         let Some(spec) = self.service.and_then(|service| service.spec.as_ref()) else {
-            let problem = "does not exist: create it without a selector, outside of the payload";
+            let problem = "does not exist: create it without a selector, outside the payload";
             return Err(self.astray("ServiceCannotFollow", problem));
         };
         if spec.selector.as_ref().is_some_and(|selector| !selector.is_empty()) || spec.external_name.is_some()
         {
-            let problem =
-                "has a selector or an external name, so Kubernetes decides where it leads: take that out";
+            let problem = "has a selector or an externalName, so Kubernetes manages its endpoints: remove that \
+                 field";
             return Err(self.astray("ServiceCannotFollow", problem));
         }
         let ports = spec.ports.as_deref().unwrap_or_default();
         if is_headless(spec) && ports.iter().any(|port| slices::target(port) != port.port) {
             let problem =
-                "is headless, so nothing translates its ports: make each port and its targetPort equal";
+                "is headless, so its ports are not translated: make each port equal to its targetPort";
             return Err(self.astray("ServiceCannotFollow", problem));
         }
         Ok(ports)
@@ -157,10 +157,11 @@ impl Route<'_> {
         let wanted = slices::to_pods(ports, &theirs);
         let outcome = match ports.iter().find(|port| !wanted.iter().any(|slice| slices::serves(slice, port)))
         {
-            None => Ok(format!("the pods of Service {local} here")),
+            None => Ok(format!("the local pods of Service {local}")),
             Some(port) => {
                 let problem = format!(
-                    "leads nowhere at port {}: Service {local} is missing, or has no ready pod or no port of the same name",
+                    "has no endpoints for port {}: Service {local} is missing, has no ready pod, or has \
+                     no port with the same name",
                     port.port
                 );
                 Err(self.astray("NoEndpoints", &problem))
@@ -178,20 +179,22 @@ impl Route<'_> {
         host.map(String::as_str).ok_or_else(|| {
             self.astray(
                 "NoAddress",
-                &format!("has no address for {member}: add one to its addresses in spec.follow"),
+                &format!("has no address for member {member}: add one to its addresses in spec.follow"),
             )
         })
     }
 
     async fn addresses(&self, leader: &str) -> Result<(&str, Vec<IpAddr>), Astray> {
         let host = self.host(leader)?;
-        let unusable = |why: &str| self.astray("NoAddress", &format!("cannot use {host} of {leader}: {why}"));
+        let unusable = |why: &str| {
+            self.astray("NoAddress", &format!("cannot use address {host} of member {leader}: {why}"))
+        };
         // No text can name port 0, so it stands for none.
         let parsed = PeerAddress::parse(host, 0).ok().filter(|parsed| parsed.port() == 0);
-        let parsed = parsed.ok_or_else(|| unusable("write an IP address or a DNS name, without a port"))?;
+        let parsed = parsed.ok_or_else(|| unusable("use an IP address or a DNS name, without a port"))?;
         let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((parsed.host(), 0))).await;
         let found = found
-            .map_err(|_| unusable("DNS does not answer"))?
+            .map_err(|_| unusable("the DNS lookup timed out"))?
             .map_err(|error| unusable(&error.to_string()))?;
         let found = found.map(|found| found.ip().to_canonical());
         let mut addresses: Vec<_> = found.filter(|address| self.can_lead_to(*address)).collect();
@@ -201,7 +204,7 @@ impl Route<'_> {
         addresses.truncate(MAX_ADDRESSES);
         if addresses.is_empty() {
             return Err(unusable(
-                "it is a loopback or link-local address, or of another IP family than the Service",
+                "it is a loopback or link-local address, or its IP family differs from the Service's",
             ));
         }
         Ok((host, addresses))
@@ -220,12 +223,17 @@ impl Route<'_> {
     /// What is wrong, wherever the slices lead.
     fn doubts(&self) -> Result<(), Astray> {
         if self.fleet.leader.is_none() {
-            return Err(self.astray("NoLeader", "stays with the last leader while nobody leads"));
+            return Err(self.astray(
+                "NoLeader",
+                "still routes to the last leader, because the fleet currently has no leader",
+            ));
         }
         let mut foreign = self.slices().filter(|slice| !slices::is_own(slice, self.identity));
         if let Some(slice) = foreign.find(|slice| slice.endpoints.iter().flatten().next().is_some()) {
-            let problem =
-                format!("also leads to the EndpointSlice {}, which somebody else wrote", slice.name_any());
+            let problem = format!(
+                "also routes to EndpointSlice {}, which this MultiCluster does not manage",
+                slice.name_any()
+            );
             return Err(self.astray("ForeignEndpoints", &problem));
         }
         Ok(())

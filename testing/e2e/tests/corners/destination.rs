@@ -33,7 +33,7 @@ fn a_payload_goes_where_its_kubeconfig_leads_and_leaves_with_its_object() {
         newyork.cluster.apply(secret).await?;
         newyork.watch.wait("newyork leads", MINUTE, |state| leads(state, "newyork")).await?;
         sheffield.watch.wait("its payload runs in sheffield", MINUTE, clusters::fleet::payload_ready).await?;
-        world.condition("newyork", "Ready", "True", "the payload runs here").await?;
+        world.condition("newyork", "Ready", "True", "the payload is running in this cluster").await?;
         ensure!(!newyork.state().present(), "it is in its own cluster, too");
 
         // The way back to where the payload is stays known.

@@ -49,7 +49,7 @@ fn a_drained_member_leads_only_as_the_last_one() {
         ensure!(flagship(world, "status")?.contains("sheffield is drained"));
         ensure!(flagship(world, "explain")?.contains("although it is drained"));
         let said = flagship(world, "drain newyork").err().context("the lead went to a drained member")?;
-        ensure!(said.to_string().contains("no other candidate"), "{said}");
+        ensure!(said.to_string().contains("no other member is eligible"), "{said}");
         flagship(world, "undrain newyork")?;
 
         world.expect(Expect::Either("the killed daemon's payload runs on"));

@@ -220,7 +220,9 @@ fn a_process_that_was_replaced_while_it_was_stopped_writes_nothing() {
         judged_anew(newyork, &first, "").await?;
         kill(pid, Signal::SIGCONT)?;
         let lines = said(writer).await?;
-        let refused = |line: &&String| line.contains("refused: 403") && line.contains("does not serve");
+        let refused = |line: &&String| {
+            line.contains("refused: 403") && line.contains("is no longer the active replica")
+        };
         ensure!(lines.len() == 3 && lines.iter().filter(refused).count() == 3, "not all refused: {lines:#?}");
         ensure!(writers(newyork).await? == [Some("administrator".into()), None], "it changed something");
         let lines = said(second.writer(&second.uid, false)?).await?;
@@ -240,9 +242,9 @@ fn a_process_that_missed_a_term_creates_and_changes_nothing() {
         in_effect(newyork, [&first, &second]).await?;
         let term = newyork.state().status("newyork", "heldTerm").as_i64().context("newyork leads")?;
         for (changed, word) in [
-            (json!({"heldTerm": term + 1}), "leads under term"),
-            (json!({"heldTerm": null}), "does not lead"),
-            (json!({"stopping": term}), "is giving up the lead"),
+            (json!({"heldTerm": term + 1}), "is the leader in term"),
+            (json!({"heldTerm": null}), "is not the leader"),
+            (json!({"stopping": term}), "is stepping down"),
         ] {
             object(newyork).await?;
             set_status(newyork, json!({"heldTerm": term, "stopping": null})).await?;

@@ -65,7 +65,7 @@ async fn two_authorities(user: &User<'_>) -> Result<()> {
     eprintln!("==== 3. Certificates from two runs of pki init");
     user.types("flagship pki init --fleet federation --member sheffield --out second").await?;
     user.installs("second", "sheffield").await?;
-    let printed = mistake(user, json!({}), "ForeignAuthority", "another authority").await?;
+    let printed = mistake(user, json!({}), "ForeignAuthority", "a different CA").await?;
     user.world.condition("newyork", "Joined", "False", "ForeignAuthority").await?;
     user.world.condition("newyork", "Ready", "True", "Leading").await?;
     user.pastes(&printed, "pki add-member").await?;
@@ -115,7 +115,7 @@ async fn a_forgotten_fleet(user: &User<'_>) -> Result<()> {
 async fn a_wrong_port(user: &User<'_>) -> Result<()> {
     let newyork = user.world.member("newyork").cluster.service_address();
     for (port, reason, cause) in
-        [(9909, "PortClosed", "nothing listens at"), (8080, "WrongPort", "is no member")]
+        [(9909, "PortClosed", "connection refused at"), (8080, "WrongPort", "is not a Flagship member")]
     {
         eprintln!("==== 7. A wrong port: {port}");
         let printed = mistake(user, json!({"fleet": [format!("{newyork}:{port}")]}), reason, cause).await?;
@@ -170,7 +170,8 @@ async fn no_rights(user: &User<'_>) -> Result<()> {
     eprintln!("==== 10. No rights in the payload's namespace");
     user.types("kubectl --context sheffield delete rolebinding kube-vip-multi-cluster-payloads").await?;
     let printed =
-        mistake(user, json!({}), "Forbidden", "rights for the payload in namespace default").await?;
+        mistake(user, json!({}), "Forbidden", "RBAC permissions for the payload in namespace default")
+            .await?;
     user.pastes(&printed, "create rolebinding").await?;
     is_mended(user).await
 }

@@ -35,7 +35,7 @@ fn a_payload_stays_behind_when_the_last_member_goes_and_is_taken_over_again() {
         world.patch(newyork, json!({"spec": {"apply": {"deletionPolicy": "Orphan"}}})).await?;
         newyork.request_deletion().await?;
         world
-            .condition("newyork", "Stalled", "True", "sheffield could run the payload a second time")
+            .condition("newyork", "Stalled", "True", "sheffield could start a second copy of the payload")
             .await?;
         world.nothing_moves("newyork", &before, Duration::from_secs(6)).await?;
         ensure!(leads(&newyork.state(), "newyork"), "it leads for as long as it may not go");
@@ -79,7 +79,7 @@ fn a_payload_stays_behind_once_who_is_down_is_forgotten_and_a_witness_is_not_wai
         world.patch(newyork, json!({"spec": {"apply": {"deletionPolicy": "Orphan"}}})).await?;
         newyork.request_deletion().await?;
         world
-            .condition("newyork", "Stalled", "True", "but sheffield could run the payload a second time")
+            .condition("newyork", "Stalled", "True", "but sheffield could start a second copy of the payload")
             .await?;
         let command = "flagship fleet forget sheffield --reason \"gone for good\"";
         world.condition("newyork", "Stalled", "True", command).await?;

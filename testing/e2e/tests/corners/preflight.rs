@@ -55,7 +55,7 @@ fn preflight_sees_the_successors_nodes_and_quota_as_they_are_now() {
         patch_node(newyork, json!({"spec": {"taints": [{"key": "repair", "effect": "NoSchedule"}]}})).await?;
         check_fails(world, "untolerated taint repair")?;
         sheffield.patch(&json!({"spec": {"rank": 0}})).await?;
-        world.event(sheffield, "the lead does not move to newyork").await?;
+        world.event(sheffield, "leadership does not move to newyork").await?;
         world.condition("newyork", "Ready", "False", "untolerated taint repair").await?;
         no_switchover(world, "ignore-preflight=nodes")?;
         flagship(world, &["pause", "--reason", "only switchovers from here on"])?;
@@ -89,7 +89,7 @@ fn preflight_and_check_name_a_dead_node() {
         no_switchover(world, dead)?;
         check_fails(world, dead)?;
         sheffield.patch(&json!({"spec": {"candidate": false}})).await?;
-        world.event(sheffield, "the lead does not move to newyork").await?;
+        world.event(sheffield, "leadership does not move to newyork").await?;
         world.untouched_since(since)?;
 
         // With the override the move begins, and hangs on the node.
@@ -122,7 +122,7 @@ fn preflight_keeps_the_lead_beside_an_unmanaged_copy() {
         world.condition("sheffield", "SplitBrainProtected", "False", unmanaged).await?;
         check_fails(world, unmanaged)?;
         sheffield.patch(&json!({"spec": {"candidate": false}})).await?;
-        world.event(sheffield, "the lead does not move to newyork").await?;
+        world.event(sheffield, "leadership does not move to newyork").await?;
         ensure!(world.get(newyork, "apps/v1", "Deployment", "blog").await?.is_none(), "it runs twice");
 
         sheffield.patch(&json!({"spec": {"apply": {"force": true}}})).await?;
@@ -148,6 +148,6 @@ fn preflight_protects_pods_that_no_other_cluster_would_start() {
             payload.replace("      containers:", "      nodeSelector: {no-such: node}\n      containers:");
         sheffield.patch(&json!({"spec": {"payload": stuck}})).await?;
         world.condition("sheffield", "Serving", "True", "Unschedulable").await?;
-        no_switchover(world, "only pods of an older revision serve")
+        no_switchover(world, "only pods of an older revision are serving")
     });
 }

@@ -34,7 +34,7 @@ fn a_new_pod_is_ready_once_it_could_serve_and_stays_ready() {
         new.terminate(&member.cluster, MINUTE).await?;
         std::fs::rename(&certificates, &hidden)?;
         new.start_again(&member.cluster).await?;
-        answers(member, new, 503, "could not serve default/newyork").await?;
+        answers(member, new, 503, "unable to manage MultiCluster default/newyork").await?;
         answers(member, old, 200, "ok").await?;
         std::fs::rename(&hidden, &certificates)?;
         answers(member, new, 200, "ok").await?;

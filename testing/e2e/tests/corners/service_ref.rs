@@ -88,7 +88,7 @@ fn a_service_gives_the_address_and_moves_it_without_a_failover() {
         give(sheffield, json!([{"ip": "172.18.100.200"}])).await?;
         told(newyork, "172.18.100.200:9990").await?;
         world.condition("sheffield", "Ready", "True", "").await?;
-        world.event(sheffield, "other members are told to dial 172.18.100.200:9990").await?;
+        world.event(sheffield, "advertising 172.18.100.200:9990").await?;
 
         // The other network that the two clusters share plays the new load balancer.
         let moved = sheffield.cluster.watch_address().to_string();
@@ -111,7 +111,7 @@ fn a_service_gives_the_address_and_moves_it_without_a_failover() {
         let api = services(sheffield).await?;
         let params = DeleteParams::default();
         tokio::time::timeout(CALL, api.delete(NAME, &params)).await?.context("delete the Service")?;
-        world.condition("sheffield", "Stalled", "True", "there is no Service").await?;
+        world.condition("sheffield", "Stalled", "True", "does not exist: create it").await?;
         world.patch(sheffield, json!({"spec": {"serviceAddress": "172.18.100.200"}})).await?;
         told(newyork, "172.18.100.200:9990").await?;
         world.condition("sheffield", "Ready", "True", "").await?;
@@ -123,10 +123,10 @@ fn a_service_gives_the_address_and_moves_it_without_a_failover() {
 
 /// From no Service to one that waits for its address. sheffield leads all the time.
 async fn what_is_wrong_is_said(world: &World, sheffield: &Member) -> Result<()> {
-    world.condition("sheffield", "Stalled", "True", "there is no Service").await?;
+    world.condition("sheffield", "Stalled", "True", "does not exist: create it").await?;
     let right = || json!([{"name": "fleet", "port": 9990, "targetPort": 9990}]);
     sheffield.cluster.apply(service("ClusterIP", &right())).await?;
-    world.condition("sheffield", "Stalled", "True", "of type ClusterIP").await?;
+    world.condition("sheffield", "Stalled", "True", "has type ClusterIP").await?;
     let wrong = json!([{"name": "web", "port": 80, "targetPort": 8080}, {"name": "tls", "port": 443, "targetPort": 8443}]);
     sheffield.cluster.apply(service("LoadBalancer", &wrong)).await?;
     world.condition("sheffield", "Stalled", "True", "web 80/TCP to 8080").await?;

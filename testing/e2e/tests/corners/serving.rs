@@ -130,7 +130,7 @@ fn one_lost_replica_moves_nothing_until_the_threshold_is_missed() {
         stays_standby(sheffield, TIMEOUT * 2).await?;
         world.condition("newyork", "Serving", "True", "Degraded").await?;
         set_ready(newyork, "cache-1", false).await?;
-        for text in ["1 of 3 pods are available, 2 required", "CrashLoopBackOff", "fit standby within"] {
+        for text in ["1 of 3 pods are available, 2 required", "CrashLoopBackOff", "healthy standby within"] {
             world.condition("newyork", "Serving", "False", text).await?;
         }
         world.condition("sheffield", "Serving", "True", "").await
@@ -276,6 +276,6 @@ fn a_move_does_not_replace_pods_with_an_untried_on_delete_edit() {
             |state: &State| state.status("newyork", "serving")["workloads"][0]["state"] != "Proven";
         newyork.watch.wait("the edit is noticed", MINUTE, is_edited).await?;
         newyork.patch(&json!({"spec": {"candidate": false}})).await?;
-        world.event(newyork, "only pods of an older revision serve").await
+        world.event(newyork, "only pods of an older revision are serving").await
     });
 }

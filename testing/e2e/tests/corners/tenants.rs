@@ -98,7 +98,7 @@ fn a_copied_manifest_never_takes_the_fleet_and_a_move_does() {
             let refused = status(&blog, |status| has_reason(status, "CallsignTaken")).await?;
             ensure!(refused["callsign"].is_null() && refused["inventory"].is_null(), "{refused:#}");
             ensure!(
-                refused.to_string().contains("belongs to the MultiCluster default/newyork"),
+                refused.to_string().contains("is already used by the MultiCluster default/newyork"),
                 "{refused:#}"
             );
             status(&shop, |status| status["epoch"] != before["epoch"] && leads(status)).await?;

@@ -258,11 +258,14 @@ fn a_failback_waits_for_jobs_and_other_moves_name_them() {
         start_endless_job(&user, newyork).await?;
         for verb in ["switchover", "drill"] {
             let said = user.types(&format!("flagship {verb} --to sheffield --dry-run")).await?;
-            ensure!(said.contains("in newyork, the move cuts short Job default/report-now"), "{said}");
+            ensure!(
+                said.contains("in newyork, moving the payload interrupts Job default/report-now"),
+                "{said}"
+            );
         }
 
         sheffield.patch(&json!({"spec": {"rank": 30}})).await?;
-        shows(&user, &events("newyork"), "waits up to 10m for Job default/report-now").await?;
+        shows(&user, &events("newyork"), "waiting up to 10m for Job default/report-now").await?;
         let moved =
             sheffield.watch.wait("a move", Duration::from_secs(5), |state| leads(state, "sheffield")).await;
         moved.err().context("the failback did not wait")?;
@@ -274,9 +277,9 @@ fn a_failback_waits_for_jobs_and_other_moves_name_them() {
         kubectl(&user, "sheffield", "annotate multicluster sheffield kube-vip.io/failback-job-wait=5s")
             .await?;
         newyork.patch(&json!({"spec": {"rank": 40}})).await?;
-        shows(&user, &events("sheffield"), "waits up to 5s for Job default/report-now").await?;
+        shows(&user, &events("sheffield"), "waiting up to 5s for Job default/report-now").await?;
         world.condition("newyork", "Ready", "True", "Leading").await?;
-        shows(&user, &events("sheffield"), "the move cuts short Job default/report-now").await
+        shows(&user, &events("sheffield"), "moving the payload interrupts Job default/report-now").await
     });
 }
 

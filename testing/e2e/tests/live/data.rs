@@ -73,7 +73,7 @@ fn claims_stay_when_the_payload_moves_and_when_its_object_goes() {
         ensure!(claim(world, newyork).await? == in_newyork, "newyork has another claim after the move");
         let in_sheffield = claim(world, sheffield).await?;
         world.event(newyork, "1 object in").await?;
-        world.event(newyork, "PersistentVolumeClaim default/data stays").await?;
+        world.event(newyork, "PersistentVolumeClaim default/data is retained").await?;
 
         // A daemon that finds nothing but the claim has no payload, and nothing to remove.
         let before = world.facts("sheffield")?;

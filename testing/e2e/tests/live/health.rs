@@ -111,7 +111,7 @@ fn a_before_promote_hook_that_fails_blocks_and_shows() {
         newyork.apply().await?;
         newyork.wait_leading(MINUTE).await?;
         sheffield.apply().await?;
-        world.condition("sheffield", "Reconciling", "True", "answered 503").await?;
+        world.condition("sheffield", "Reconciling", "True", "returned HTTP 503").await?;
         world.condition("sheffield", "Ready", "False", "HookBlocks").await?;
         world.event(sheffield, "HookFailed").await?;
         ensure!(!sheffield.state().present(), "nothing may be written");

@@ -38,8 +38,8 @@ fn a_switchover_moves_the_lead_to_the_named_member_and_it_stays_there() {
         let before = world.facts("sheffield")?;
         let dry = flagship(world, &["switchover", "--to", "newyork", "--dry-run"])?;
         ensure!(dry.contains("newyork can take over") && dry.contains("Nothing was changed"), "{dry}");
-        refused(world, &["switchover", "--to", "denver"], "no member of this fleet is called denver")?;
-        refused(world, &["switchover", "--to", "sheffield"], "sheffield leads already")?;
+        refused(world, &["switchover", "--to", "denver"], "this fleet has no member named denver")?;
+        refused(world, &["switchover", "--to", "sheffield"], "sheffield is already the leader")?;
         world.nothing_moves("sheffield", &before, secs(3)).await?;
         let asked = Instant::now();
         let said = flagship(world, &["switchover", "--to", "newyork", "--reason", "maintenance"])?;
@@ -106,9 +106,7 @@ fn a_pause_survives_restarts_and_holds_a_failover_back_until_it_is_ended() {
             // The failover that does not happen, and then does; what the killed daemon left runs on.
             world.expect(Expect::Overlap("the payload of a killed daemon runs on"));
             sheffield.kill().await?;
-            world
-                .condition("newyork", "Leading", "False", "nobody takes the lead before: flagship resume")
-                .await?;
+            world.condition("newyork", "Leading", "False", "To allow an election: flagship resume").await?;
             world.nothing_moves("sheffield", &before, secs(10)).await?;
             refused(world, &["pause", "--reason", "more"], "has no leader")?;
             let said = flagship(world, &["resume"])?;
@@ -121,7 +119,7 @@ fn a_pause_survives_restarts_and_holds_a_failover_back_until_it_is_ended() {
             sheffield.wait_leading(MINUTE).await?;
             newyork.wait_gone(MINUTE).await?;
             world.no_overlap(back)?;
-            world.event(newyork, "not paused any more").await
+            world.event(newyork, "the fleet was resumed").await
         },
     );
 }
@@ -154,10 +152,10 @@ fn a_lead_is_forced_only_above_the_highest_term_and_with_everybody_named() {
             let before = world.facts("sheffield")?;
             sheffield.kill().await?;
             world
-                .condition("newyork", "Leading", "False", "nobody takes the lead before: flagship resume")
+                .condition("newyork", "Leading", "False", "To allow an election: flagship resume")
                 .await?;
             refused_force(known - 1, "sheffield", "is higher than --above-term")?;
-            refused_force(known, "", "cannot see them: sheffield")?;
+            refused_force(known, "", "might be leading: sheffield")?;
             world.nothing_moves("sheffield", &before, secs(2)).await?;
             let args = force(known, "sheffield");
             let said = flagship(world, &args.iter().map(String::as_str).collect::<Vec<_>>())?;
@@ -165,7 +163,7 @@ fn a_lead_is_forced_only_above_the_highest_term_and_with_everybody_named() {
             ensure!(said.contains("it will now run twice"), "{said}");
             newyork.wait_leading(MINUTE).await?;
             ensure!(term(world, "newyork")? > known, "a new term");
-            world.event(newyork, "by his word: sheffield").await?;
+            world.event(newyork, "members declared stopped: sheffield").await?;
             // Who had led finds itself superseded, and the pause keeps the lead where it is.
             sheffield.start_again().await?;
             sheffield.wait_gone(MINUTE).await?;
@@ -184,7 +182,7 @@ fn a_suspended_object_is_left_alone_and_one_that_is_no_candidate_hands_over() {
             let (newyork, sheffield) = world.settle().await?;
             world.condition("newyork", "Ready", "True", "").await?;
             world.patch(sheffield, json!({"spec": {"suspend": true}})).await?;
-            world.condition("sheffield", "Ready", "True", "left as it is").await?;
+            world.condition("sheffield", "Ready", "True", "is not updated").await?;
             let before = world.facts("sheffield")?;
             // Rank does not move it, and an edited payload is not applied.
             world.patch(newyork, json!({"spec": {"rank": 99}})).await?;

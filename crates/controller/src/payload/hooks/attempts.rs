@@ -56,11 +56,11 @@ pub(super) async fn deliver(
 }
 
 pub(super) fn delivered(point: HookPoint, term: Term, took: Duration) -> Happening {
-    let note = format!("the hook {point} was told of term {term} in {}", format_duration(took));
+    let note = format!("called the {point} hook for term {term} in {}", format_duration(took));
     Happening::normal("HookCalled", note).event_only()
 }
 
 pub(super) fn failed(point: HookPoint, term: Term, error: &str) -> Happening {
-    let note = format!("the hook {point} failed under term {term}: {error}");
+    let note = format!("the {point} hook failed in term {term}: {error}");
     Happening::warning("HookFailed", note).under(term).throttled(format!("hook/{point}/{error}"))
 }

@@ -61,7 +61,7 @@ impl Background {
 
     pub(crate) fn send(&self, due: Due) {
         if let Err(error) = self.queue.try_send(due) {
-            debug!(%error, "a delivery to a hook was dropped: too many wait");
+            debug!(%error, "dropped a hook call: too many are queued");
         }
     }
 }

@@ -113,7 +113,7 @@ impl Steps {
     async fn note_unpromoted(&self, unpromoted: bool) -> Result<(), String> {
         if self.told().noted != unpromoted {
             let noted = self.status.change(move |status| status.unpromoted = unpromoted).await;
-            noted.map_err(|error| format!("cannot note whether the hook has succeeded: {error}"))?;
+            noted.map_err(|error| format!("cannot record the hook's result in the status: {error}"))?;
             self.note_told(|told| told.noted = unpromoted);
         }
         Ok(())

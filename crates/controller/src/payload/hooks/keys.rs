@@ -50,7 +50,7 @@ async fn find_key(
     let value = found.data.unwrap_or_default().remove(key).map(|value| value.0);
     let value = value.filter(|value| !value.is_empty());
     Ok(value.ok_or_else(|| {
-        NoKey::Value(format!("secretRef: Secret {namespace}/{name} has no key {key:?}, or an empty one"))
+        NoKey::Value(format!("secretRef: key {key:?} of Secret {namespace}/{name} is missing or empty"))
     }))
 }
 
@@ -96,12 +96,13 @@ async fn missing_key(
         Ok(Ok(_)) => Ok(None),
         // No key is made up: the receiver would refuse it.
         Ok(Err(NoKey::Secret(missing))) => Ok(Some(format!(
-            "spec.hooks.{point}.{missing}. With the key that the hook's receiver checks in the file {key}: kubectl create \
-             secret generic {name} --namespace {namespace} --from-file={key}"
+            "spec.hooks.{point}.{missing}. Save the signing key that the hook's receiver expects in a \
+             file named {key}, then create the Secret: kubectl create secret generic {name} --namespace \
+             {namespace} --from-file={key}"
         ))),
         Ok(Err(NoKey::Value(missing))) => Ok(Some(format!(
-            "spec.hooks.{point}.{missing}. Add it, or name one that the Secret has: kubectl describe secret {name} \
-             --namespace {namespace}"
+            "spec.hooks.{point}.{missing}. Add the key, or use one that the Secret has: kubectl describe \
+             secret {name} --namespace {namespace}"
         ))),
         Err(error) if matches!(error.code(), 401 | 403) => {
             Ok(Some(format!("spec.hooks.{point}.secretRef: {error}")))

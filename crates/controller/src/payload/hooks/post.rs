@@ -30,19 +30,20 @@ pub(crate) enum PostError {
     #[error("{0}")]
     Unusable(String),
     /// No answer in time.
-    #[error("{server} did not answer within {}", format_duration(*.after))]
+    #[error("request to {server} timed out after {}", format_duration(*.after))]
     Timeout { server: String, after: Duration },
     /// No connection, or it broke.
-    #[error("cannot call {server}: {error}")]
+    #[error("request to {server} failed: {error}")]
     Connection { server: String, error: String },
     /// Another answer than 2xx.
-    #[error("{server} answered {code}{detail}")]
+    #[error("{server} returned HTTP {code}{detail}")]
     Refused { server: String, code: StatusCode, detail: String },
 }
 
 /// Makes one attempt. `key` signs it.
 pub(crate) async fn post(hook: &Hook, delivery: &Delivery, key: Option<&[u8]>) -> Result<(), PostError> {
-    let uri: Uri = hook.url.parse().map_err(|_| PostError::Unusable("its url is no URL".into()))?;
+    let uri: Uri =
+        hook.url.parse().map_err(|_| PostError::Unusable("the hook's url is not a valid URL".into()))?;
     let server = server(&uri);
     let attempt = send(hook, &uri, &server, delivery, key);
     match tokio::time::timeout(hook.timeout, attempt).await {
@@ -95,7 +96,7 @@ async fn send(
     }
     let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES).collect().await;
     let detail = match (redirect, body) {
-        (true, _) => " (redirects are not followed: write the address it leads to)".to_owned(),
+        (true, _) => " (redirects are not followed: set url to the final address)".to_owned(),
         (false, Ok(body)) => shown(&body.to_bytes()),
         (false, Err(_)) => String::new(),
     };
@@ -128,7 +129,8 @@ async fn tls(hook: &Hook, uri: &Uri) -> Result<ClientConfig, PostError> {
         roots.add_parsable_certificates(found.map(|found| found.certs).unwrap_or_default());
     }
     if is_https && roots.is_empty() {
-        let message = "this system trusts no certificates: give the hook a caBundle, or set SSL_CERT_FILE";
+        let message = "no trusted CA certificates found on this system: set the hook's caBundle, or set \
+            SSL_CERT_FILE";
         return Err(PostError::Unusable(message.into()));
     }
     let provider = std::sync::Arc::new(rustls::crypto::aws_lc_rs::default_provider());

@@ -40,11 +40,11 @@ async fn a_delivery_is_a_signed_post_of_its_body() {
 async fn anything_but_success_is_a_failure_that_tells_no_secret() {
     let receiver = Receiver::start().await;
     let cases = [
-        (Answer::Code(500), "answered 500 Internal Server Error: the node is still up"),
-        (Answer::Code(404), "answered 404 Not Found"),
+        (Answer::Code(500), "returned HTTP 500 Internal Server Error: the node is still up"),
+        (Answer::Code(404), "returned HTTP 404 Not Found"),
         (Answer::Elsewhere, "redirects are not followed"),
-        (Answer::Never, "did not answer within 500ms"),
-        (Answer::Endless(503), "answered 503"),
+        (Answer::Never, "timed out after 500ms"),
+        (Answer::Endless(503), "returned HTTP 503"),
     ];
     for (at, (answer, says)) in cases.into_iter().enumerate() {
         let error = try_once(&receiver, answer).await.unwrap_err().to_string();

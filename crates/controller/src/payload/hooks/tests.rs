@@ -72,7 +72,7 @@ async fn a_before_promote_that_fails_blocks_every_write_and_says_so() {
         assert_eq!(next, Next::Retry);
         assert!(!written(&bench), "attempt {attempt}");
         let told = bench.steps.progress.borrow().hooks[&HookPoint::BeforePromote].clone();
-        assert!(told.contains("spec.hooks.beforePromote") && told.contains("answered 503"), "{told}");
+        assert!(told.contains("spec.hooks.beforePromote") && told.contains("returned HTTP 503"), "{told}");
     }
     // It succeeds: the payload is written, and the hook is not called again for this lead.
     run(&bench, false, &target, || ready(&bench)).await;

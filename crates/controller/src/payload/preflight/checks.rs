@@ -78,8 +78,9 @@ impl Checks {
         plan: impl Future<Output = Result<Plan, PlanError>>,
     ) -> Result<Findings, Aborted> {
         if self.node.snapshot().quorum && target.settings.destination.kube_config.is_some() {
-            let message = "the fleet is in mode Quorum, and spec.apply.kubeConfig leads to a cluster where nothing can \
-                           promise that the payload ends in time: run a daemon there";
+            let message = "spec.apply.kubeConfig cannot be used while the fleet is in Quorum mode, because \
+                the daemon cannot guarantee to stop a payload in a remote cluster in time: run a daemon in \
+                that cluster instead";
             return Err(Aborted::Invalid("PayloadElsewhere", message.into()));
         }
         let plan = plan.await?;
@@ -138,13 +139,15 @@ impl Checks {
     /// Another cluster starts only the newest revision, and old pods cannot be brought back.
     fn unproven_release(&self) -> Option<Obstacle> {
         let serving = &self.progress.borrow().serving;
-        let old_pods = "only pods of an older revision serve, and a move would delete them";
+        let old_pods = "only pods of an older revision are serving, and moving the payload would delete them";
         let (severity, what, detail) = match (serving.diagnosis, &serving.untried) {
             (Diagnosis::Rollout, _) => (Severity::Fatal, old_pods, serving.cause.clone()),
             (_, Some(untried)) => (Severity::Fatal, old_pods, Some(untried.to_string())),
-            (Diagnosis::BadRelease, _) => {
-                (Severity::Warning, "a workload has not served since its last edit", serving.cause.clone())
-            }
+            (Diagnosis::BadRelease, _) => (
+                Severity::Warning,
+                "a workload has not been available since its last edit",
+                serving.cause.clone(),
+            ),
             _ => return None,
         };
         let cause = detail.map_or_else(|| what.into(), |detail| format!("{what} ({detail})"));
@@ -159,7 +162,8 @@ impl Checks {
         let progress = self.progress.borrow();
         let Validity::Invalid { reason, .. } = progress.validity else { return None };
         let cause = format!(
-            "the current payload could not be applied ({reason}), and a move would delete the pods that serve"
+            "the current payload could not be applied ({reason}), and moving it would delete the pods \
+             that are serving"
         );
         progress
             .serving
@@ -168,7 +172,7 @@ impl Checks {
     }
 
     pub(super) fn incomplete(&self, cause: String) -> Verdict {
-        self.findings(vec![Obstacle::new(Check::Incomplete, cause, "try again")]).verdict()
+        self.findings(vec![Obstacle::new(Check::Incomplete, cause, "retry")]).verdict()
     }
 
     fn findings(&self, found: Vec<Obstacle>) -> Findings {

@@ -50,7 +50,7 @@ impl Preflight {
         let inventory = self.checks.tracker.borrow().inventory.clone();
         match timeout(LIST_TIMEOUT, Box::pin(self.checks.cluster.running_jobs(&inventory))).await {
             Ok(jobs) => jobs.map_err(|error| error.to_string()),
-            Err(_) => Err("the API server is slow to answer".into()),
+            Err(_) => Err("the API server request timed out".into()),
         }
     }
 
@@ -59,8 +59,10 @@ impl Preflight {
         let member = self.checks.node.snapshot().member.clone();
         match self.running_jobs().await {
             Ok(jobs) if jobs.is_empty() => None,
-            Ok(jobs) => Some(format!("in {member}, the move cuts short {}", names(&jobs))),
-            Err(error) => Some(format!("in {member}, running Jobs may be cut short: {error}")),
+            Ok(jobs) => Some(format!("in {member}, moving the payload interrupts {}", names(&jobs))),
+            Err(error) => {
+                Some(format!("in {member}, moving the payload may interrupt running Jobs: {error}"))
+            }
         }
     }
 
@@ -77,8 +79,8 @@ impl Preflight {
         let limit = *self.job_wait.borrow();
         wait.holds(self.checks.node.snapshot().term, limit, Instant::now()).then(|| {
             format!(
-                "the failback waits up to {} for {running} in {}: run a switchover, or set {FAILBACK_JOB_WAIT_ANNOTATION} \
-                 there, to move earlier",
+                "failback is waiting up to {} for {running} in {} to finish: to move earlier, run a \
+                 switchover or set the annotation {FAILBACK_JOB_WAIT_ANNOTATION} there",
                 format_duration(limit),
                 self.checks.node.snapshot().member
             )

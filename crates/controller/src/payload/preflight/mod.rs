@@ -56,7 +56,8 @@ impl Preflight {
         let mut own = self.check_leader(reason, deadline).await?;
         let asked = Instant::now();
         let verdict = timeout_at(deadline, self.request(to)).await;
-        let verdict = verdict.unwrap_or_else(|_| self.checks.incomplete("it did not answer in time".into()));
+        let verdict = verdict
+            .unwrap_or_else(|_| self.checks.incomplete("timed out waiting for its preflight result".into()));
         let theirs = judge(to.as_str(), verdict, reason)?;
         if asked.elapsed() > MAX_AGE {
             own = self.check_leader(reason, deadline).await?;
@@ -76,7 +77,7 @@ impl Preflight {
     async fn check_leader(&self, reason: ResignReason, deadline: Instant) -> Result<Option<String>, String> {
         let verdict = timeout_at(deadline, Box::pin(self.checks.stop_verdict(&self.target()))).await;
         let verdict =
-            verdict.unwrap_or_else(|_| self.checks.incomplete("its checks did not finish in time".into()));
+            verdict.unwrap_or_else(|_| self.checks.incomplete("its preflight checks timed out".into()));
         judge(self.checks.node.snapshot().member.as_str(), verdict, reason)
     }
 
@@ -85,7 +86,9 @@ impl Preflight {
         let mut events = self.checks.node.events();
         loop {
             if !self.checks.node.snapshot().members.iter().any(|member| member.name == *to && member.linked) {
-                return Verdict::Failed("the link to it was lost: try again when it is back".into());
+                return Verdict::Failed(
+                    "the connection to it was lost: retry when it is reachable again".into(),
+                );
             }
             self.submit(PreflightInput::Send(to.clone(), PreflightMessage::Request(id))).await;
             let resend = Instant::now() + RESEND;
@@ -123,7 +126,10 @@ fn judge(member: &str, verdict: Verdict, reason: ResignReason) -> Result<Option<
         Verdict::Degraded(text) | Verdict::Failed(text) => {
             Err(format!("preflight failed in {member}: {text}"))
         }
-        _ => warning("an older build runs that has no preflight, so its last periodic check counts"),
+        _ => warning(
+            "the daemon is an older version without preflight checks, so its last periodic health \
+            check is used instead",
+        ),
     }
 }
 

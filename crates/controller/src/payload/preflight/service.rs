@@ -67,7 +67,7 @@ impl Preflight {
         *known = value.cloned();
         let wait =
             value.map_or(Ok(DEFAULT_WAIT), |value| parse_duration(value.trim())).unwrap_or_else(|error| {
-                let note = format!("{FAILBACK_JOB_WAIT_ANNOTATION} is ignored: {error}");
+                let note = format!("annotation {FAILBACK_JOB_WAIT_ANNOTATION} is ignored: {error}");
                 happenings.tell(Happening::warning("CommandRefused", note).event_only());
                 DEFAULT_WAIT
             });
@@ -85,7 +85,8 @@ impl Preflight {
             value.split(',').map(str::trim).find(|name| !name.is_empty() && !known.contains(name))
         {
             let note = format!(
-                "{IGNORE_PREFLIGHT_ANNOTATION}: unknown check \"{name:.64}\"; the checks are {}",
+                "annotation {IGNORE_PREFLIGHT_ANNOTATION}: unknown check \"{name:.64}\"; valid checks \
+                 are {}",
                 known.join(", ")
             );
             happenings.tell(Happening::warning("CommandRefused", note).event_only());
@@ -114,8 +115,10 @@ impl Preflight {
                 job_wait.keep(Instant::now());
                 let term = Some(self.checks.node.snapshot().term);
                 if std::mem::replace(&mut postponed_in, term) != term {
-                    let note =
-                        format!("the failback to {to} waits for other fleets: {AT_ONCE} move at a time");
+                    let note = format!(
+                        "failback to {to} is queued behind other fleets: at most {AT_ONCE} move at \
+                            a time"
+                    );
                     happenings.tell(Happening::normal("FailbackQueued", note).event_only());
                 }
                 self.submit(PreflightInput::Postponed { id }).await;
@@ -144,7 +147,7 @@ impl Preflight {
                 }
                 Err(refusal) if reported.get(&to) == Some(refusal) => {}
                 Err(refusal) => {
-                    let note = format!("the lead does not move to {to} ({}): {refusal}", reason.as_str());
+                    let note = format!("leadership does not move to {to} ({}): {refusal}", reason.as_str());
                     happenings.tell(Happening::warning("PreflightFailed", note));
                     reported.insert(to, refusal.clone());
                 }

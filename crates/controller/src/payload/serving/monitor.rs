@@ -213,7 +213,7 @@ impl<'a> Monitor<'a> {
         self.workloads = match timeout(SLOW, &mut read).await {
             Ok(workloads) => workloads?,
             Err(_) => {
-                unobserved(steps, Some("the API server is slow to answer".into()));
+                unobserved(steps, Some("the API server is responding slowly".into()));
                 (&mut read).await?
             }
         };

@@ -129,7 +129,8 @@ fn warn_of_unknown_run(steps: &Steps, live: &CronJob, directive: &Directive) -> 
         return false;
     }
     let note = format!(
-        "no recent record of when {id} last ran in {predecessor}: a run that fell due during the move is skipped"
+        "no recent record of when {id} last ran in {predecessor}, so a run that was due during the \
+         failover or switchover is skipped"
     );
     steps.happenings.tell(Happening::warning("CronJobRunUnknown", note).under(*term).event_only());
     true
@@ -155,7 +156,10 @@ pub(super) async fn restore(steps: &Steps, targets: watch::Receiver<Target>) {
                 if let Some(refusal) = Box::pin(write(steps, &cron_job, time, term)).await
                     && warned.replace(term) != Some(term)
                 {
-                    let note = format!("a run that fell due during the move may be skipped: {refusal}");
+                    let note = format!(
+                        "a CronJob run that was due during the failover or switchover may be \
+                        skipped: {refusal}"
+                    );
                     steps
                         .happenings
                         .tell(Happening::warning("CronJobRunUnknown", note).under(term).event_only());

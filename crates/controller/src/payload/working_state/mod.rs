@@ -86,8 +86,10 @@ impl Steps {
         let _ = tokio::time::timeout(FINAL_STATE, is_sent).await;
         let interrupted = Vec::from_iter(self.checks.record.borrow().interrupted.iter().cloned());
         if !interrupted.is_empty() {
-            let note =
-                format!("the stop cut short {}; the next leader does not repeat that", names(&interrupted));
+            let note = format!(
+                "stopping the payload interrupted {}; the next leader does not rerun interrupted Jobs",
+                names(&interrupted)
+            );
             self.happenings.tell(Happening::warning("JobsInterrupted", note).under(term).event_only());
         }
     }

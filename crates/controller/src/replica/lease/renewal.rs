@@ -76,10 +76,10 @@ impl ReplicaLease {
             is_as_seen = renewal == Renewal::Held;
             match renewal {
                 Renewal::Held => {}
-                Renewal::Unknown => debug!(lease = self.name, "lease not renewed; going on"),
+                Renewal::Unknown => debug!(lease = self.name, "cannot renew the Lease; retrying"),
                 Renewal::Lost(holder) => {
                     self.renewed.send_replace(None);
-                    warn!(lease = self.name, holder, "another process took this member's lease");
+                    warn!(lease = self.name, holder, "another daemon replica took over this member's Lease");
                     lost.send_replace(Some(holder));
                     stop.cancelled().await;
                     // Not ours any more: nothing to release.
