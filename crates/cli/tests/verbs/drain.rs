@@ -29,7 +29,8 @@ async fn every_lead_moves_and_at_most_so_many_at_a_time() {
 
     let text = estate.expect(Exit::Success, "status -n app-001 --fail-on-trouble").await;
     assert_says(&text, &["newyork is drained (racks)"]);
-    estate.world().fleets[1][SHEFFIELD]["status"]["members"][0]["unfit"] = json!("newyork is no candidate");
+    estate.world().fleets[1][SHEFFIELD]["status"]["members"][0]["unfit"] =
+        json!("newyork is not eligible to lead");
     let text = estate.expect(Exit::Success, "explain -n app-001").await;
     assert_says(&text, &["newyork would take over, although it is drained"]);
 }
@@ -38,11 +39,11 @@ async fn every_lead_moves_and_at_most_so_many_at_a_time() {
 async fn fleets_that_cannot_move_stay_and_are_named() {
     let estate = Estate::of(5).await;
     estate.world().refusals =
-        [(1, "preflight failed in sheffield: no quota"), (2, "there is no other candidate")].into();
+        [(1, "preflight failed in sheffield: no quota"), (2, "no other member is eligible to lead")].into();
     estate.world().pause(3, Some("network work"));
     let causes = [
         "app-001: the lead stays with newyork: preflight failed in sheffield: no quota",
-        "app-002: the lead stays with newyork: there is no other candidate",
+        "app-002: the lead stays with newyork: no other member is eligible to lead",
         "app-003: the lead stays with newyork: the fleet is paused (network work)",
         "-A --fleet app-003",
     ];

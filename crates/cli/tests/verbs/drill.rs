@@ -181,7 +181,7 @@ async fn without_a_way_back_it_says_where_things_stand() {
 #[tokio::test]
 async fn a_switchover_never_says_that_a_released_lead_was_kept() {
     for (held_term, expected) in [
-        (json!(3), "keeps term 3"),
+        (json!(3), "remains the leader in term 3"),
         (json!(null), "the switchover continues"),
         (json!(4), "released the lead, but sheffield did not take or keep it. newyork leads now"),
     ] {
@@ -192,7 +192,7 @@ async fn a_switchover_never_says_that_a_released_lead_was_kept() {
             let status = &mut object["status"];
             status["heldTerm"] = status["heldTermAfter"].take();
             status["history"] = json!([{"time": "2026-03-01T03:00:00Z", "type": "HandoverFailed", "term": 3,
-                "message": "handover did not happen, newyork keeps term 3"}]);
+                "message": "handover failed, so newyork remains the leader in term 3"}]);
         });
         let args =
             [&["switchover", "--timeout", "300ms", "--kubeconfig", &fleet.kubeconfig], BOTH.as_slice()]
@@ -202,6 +202,6 @@ async fn a_switchover_never_says_that_a_released_lead_was_kept() {
             exit == Exit::Failure && text.contains(expected) && text.contains("Warning: few nodes"),
             "{text}"
         );
-        assert_eq!(text.contains("keeps term"), held_term == 3, "{text}");
+        assert_eq!(text.contains("remains the leader in term"), held_term == 3, "{text}");
     }
 }

@@ -87,14 +87,20 @@ async fn without_a_leader_resume_is_told_to_everybody_and_waits_for_one() {
         (
             &fleet.newyork,
             (|object: &mut Value, _: &str, order: &Value| {
-                answer(object, order, true, "the fleet goes on", None);
+                answer(object, order, true, "the fleet is resumed", None);
                 object["status"]["role"] = json!("Leader");
                 object["status"]["leading"] = json!(true);
                 object["status"]["configuration"] = config(772, false);
             }) as support::Daemon,
         ),
         (&fleet.sheffield, |object: &mut Value, _: &str, order: &Value| {
-            answer(object, order, false, "nobody leads, and this member is no candidate", None);
+            answer(
+                object,
+                order,
+                false,
+                "the fleet has no leader, and this member is not eligible to lead",
+                None,
+            );
         }),
     ] {
         let mut api = api.lock().unwrap();
@@ -115,7 +121,7 @@ async fn without_a_leader_resume_is_told_to_everybody_and_waits_for_one() {
 async fn a_dry_run_says_so_to_the_leader_and_waits_for_nothing() {
     let fleet = fleet().await;
     fleet.newyork.lock().unwrap().daemon = Some(|object, _, order| {
-        answer(object, order, true, "the lead would go to sheffield", Some("sheffield"));
+        answer(object, order, true, "leadership would move to sheffield", Some("sheffield"));
     });
     assert_eq!(run(&fleet, &["switchover", "--dry-run"]).await.unwrap(), Exit::Success);
     assert_eq!(order(&fleet.newyork, "kube-vip.io/switchover").unwrap()["dryRun"], true);
@@ -125,7 +131,7 @@ async fn a_dry_run_says_so_to_the_leader_and_waits_for_nothing() {
 async fn switchover_waits_until_the_target_is_ready() {
     let fleet = fleet().await;
     fleet.newyork.lock().unwrap().daemon = Some(|object, _, order| {
-        answer(object, order, true, "the lead goes to sheffield", Some("sheffield"));
+        answer(object, order, true, "leadership is moving to sheffield", Some("sheffield"));
         object["status"]["leading"] = json!(false);
         object["status"]["role"] = json!("Standby");
         object["status"]["leader"] = json!("sheffield");
@@ -156,9 +162,9 @@ async fn switchover_waits_until_the_target_is_ready() {
 async fn a_handover_that_is_called_off_is_a_failure_with_its_reason() {
     let fleet = fleet().await;
     fleet.newyork.lock().unwrap().daemon = Some(|object, _, order| {
-        answer(object, order, true, "the lead goes to sheffield", Some("sheffield"));
+        answer(object, order, true, "leadership is moving to sheffield", Some("sheffield"));
         object["status"]["history"] = json!([{"time": "2026-03-01T03:00:00Z", "type": "HandoverFailed", "term": 3,
-            "message": "handover did not happen: ConfigMap x does not go away"}]);
+            "message": "handover failed: ConfigMap x is stuck terminating"}]);
     });
     let error = run(&fleet, &["switchover"]).await.unwrap_err();
     assert!(error.message.contains("ConfigMap x"), "{}", error.message);
@@ -187,7 +193,7 @@ async fn force_lead_is_not_sent_if_the_objects_speak_against_it() {
     assert!(error.message.contains("newyork is not stopped"), "{}", error.message);
     assert!(fleet.sheffield.lock().unwrap().patches.is_empty());
     fleet.sheffield.lock().unwrap().daemon = Some(|object, _, order| {
-        answer(object, order, true, "this member takes the lead under term 4", None);
+        answer(object, order, true, "this member is taking over as the leader in term 4", None);
         object["status"]["role"] = json!("Leader");
     });
     assert_eq!(run(&fleet, &force("3", "paris")).await.unwrap(), Exit::Success);
@@ -210,7 +216,7 @@ async fn history_and_explain_read_all_members() {
     // paris is Down, and sheffield could take over.
     assert_eq!(run(&fleet, &["explain"]).await.unwrap(), Exit::Success);
     fleet.newyork.lock().unwrap().objects[0]["status"]["members"][0]["unfit"] =
-        json!("sheffield is no candidate");
+        json!("sheffield is not eligible to lead");
     assert_eq!(run(&fleet, &["explain"]).await.unwrap(), Exit::Failure);
 }
 

@@ -151,9 +151,7 @@ fn a_lead_is_forced_only_above_the_highest_term_and_with_everybody_named() {
             refused_force(known, "sheffield", "is not stopped")?;
             let before = world.facts("sheffield")?;
             sheffield.kill().await?;
-            world
-                .condition("newyork", "Leading", "False", "To allow an election: flagship resume")
-                .await?;
+            world.condition("newyork", "Leading", "False", "To allow an election: flagship resume").await?;
             refused_force(known - 1, "sheffield", "is higher than --above-term")?;
             refused_force(known, "", "might be leading: sheffield")?;
             world.nothing_moves("sheffield", &before, secs(2)).await?;

@@ -113,7 +113,8 @@ fn a_closed_gate_is_found_by_its_name() {
         let report = flagship_k8s_api::conditions::Report {
             status: Some(false),
             reason: "GateClosed",
-            message: "not fit to lead: spec.health.gates[0]: Service default/db does not exist",
+            message: "not eligible to lead because of a failing health gate: \
+                spec.health.gates[0]: Service default/db does not exist",
             generation: Some(1),
             now: jiff::Timestamp::now(),
         };
