@@ -197,6 +197,17 @@ async fn connect_to(args: &ClusterArgs, choose: impl FnOnce(&Kubeconfig) -> Vec<
     logins.buffered(MAX_LOGINS).collect().await
 }
 
+/// The contexts that [`connect`] would log in to. Empty if the kubeconfig has none of them, as in a pod.
+pub(crate) fn contexts(args: &ClusterArgs) -> Vec<String> {
+    let Ok(kubeconfig) = flagship_k8s_client::load(args.kubeconfig.as_deref()) else { return Vec::new() };
+    let known = known(&kubeconfig);
+    let mut contexts = named(args, &known);
+    if contexts.is_empty() {
+        contexts.extend(kubeconfig.current_context.clone());
+    }
+    if contexts.iter().any(|context| known.contains(&context.as_str())) { contexts } else { Vec::new() }
+}
+
 fn known(kubeconfig: &Kubeconfig) -> Vec<&str> {
     kubeconfig.contexts.iter().map(|context| context.name.as_str()).collect()
 }

@@ -4,6 +4,7 @@ use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 
 use crate::args::{CheckArgs, ClusterArgs, CompletionArgs, FleetArgs, PkiCommand, RunArgs, StatusArgs};
 use crate::connect::args::ConnectArgs;
+use crate::dashboard::DashboardArgs;
 use crate::hints::Hints;
 use crate::install::args::{InstallArgs, MigrateArgs, UninstallArgs};
 use crate::operator::args::{
@@ -116,6 +117,8 @@ pub enum FleetCommand {
     Protect(Box<ProtectArgs>),
     /// `flagship unprotect`.
     Unprotect(Box<UnprotectArgs>),
+    /// `flagship dashboard`.
+    Dashboard(DashboardArgs),
 }
 
 // How a `FleetCommand` is typed.
@@ -137,6 +140,8 @@ enum Syntax {
     Drain(DrainArgs),
     /// Let the members in a drained cluster lead again
     Undrain(DrainedCluster),
+    /// Serve a live, read-only web page of all applications and clusters on localhost
+    Dashboard(DashboardArgs),
 }
 
 #[derive(Subcommand)]
@@ -163,6 +168,7 @@ impl FromArgMatches for FleetCommand {
             Syntax::Unprotect(args) => Self::Unprotect(args),
             Syntax::Drain(args) => Self::Drain(args),
             Syntax::Undrain(args) => Self::Undrain(args),
+            Syntax::Dashboard(args) => Self::Dashboard(args),
         })
     }
 

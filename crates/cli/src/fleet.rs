@@ -47,6 +47,7 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
         FleetCommand::Unprotect(args) => return Box::pin(crate::protect::unprotect::run(args)).await,
         FleetCommand::Drain(args) => return Box::pin(crate::operator::drain::run(args)).await,
         FleetCommand::Undrain(args) => return Box::pin(crate::operator::drain::undrain::run(args)).await,
+        FleetCommand::Dashboard(args) => return Box::pin(crate::dashboard::run(args)).await,
         FleetCommand::Repository(command) => return crate::repository::run(command),
     };
     let (targets, unreachable) = gather(args).await;

@@ -11,6 +11,7 @@ mod cluster;
 mod cluster_flags;
 mod command;
 mod connect;
+mod dashboard;
 mod exit;
 mod fleet;
 mod heirs;

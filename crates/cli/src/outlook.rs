@@ -14,6 +14,8 @@ pub(crate) struct Outlook {
     pub(crate) verdict: String,
     /// What to do; `None`: somebody would take over.
     pub(crate) remedy: Option<String>,
+    /// Who would take over.
+    pub(crate) successor: Option<String>,
     /// Who could not take over.
     pub(crate) unfit: Vec<Unfit>,
 }
@@ -23,8 +25,12 @@ pub(crate) fn outlook<'a>(
     fleet: &FleetView,
     found: impl Fn(&str) -> Option<(&'a MultiClusterSpec, &'a MultiClusterStatus)>,
 ) -> Outlook {
-    let bleak =
-        |verdict: String, remedy: &str| Outlook { verdict, remedy: Some(remedy.into()), unfit: Vec::new() };
+    let bleak = |verdict: String, remedy: &str| Outlook {
+        verdict,
+        remedy: Some(remedy.into()),
+        successor: None,
+        unfit: Vec::new(),
+    };
     let leaders: Vec<&str> = fleet.leaders.iter().map(|leader| leader.member.as_str()).collect();
     if leaders.len() > 1 {
         let verdict = format!("split brain: {} lead at the same time", leaders.join(" and "));
@@ -110,7 +116,8 @@ pub(crate) fn outlook<'a>(
             }),
         ),
     };
-    Outlook { verdict: format!("if {leader} failed now, {what}"), remedy, unfit }
+    let successor = fit.first().filter(|_| remedy.is_none()).cloned();
+    Outlook { verdict: format!("if {leader} failed now, {what}"), remedy, successor, unfit }
 }
 
 /// In mode Quorum only a member that fences is promoted beside such a payload (E120).

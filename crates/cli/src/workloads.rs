@@ -6,6 +6,7 @@ use std::time::Duration;
 use flagship_k8s_api::{
     MIN_AVAILABLE_ANNOTATION, MULTICLUSTER_LABEL, MultiCluster, ObjectState, owner_label,
 };
+use flagship_payload::Manifest;
 use futures::{StreamExt as _, stream};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, ResourceExt as _};
@@ -39,6 +40,14 @@ impl Workloads {
     }
 }
 
+/// A workload that exists, with its pod counts.
+pub(crate) struct Live {
+    pub(crate) kind: String,
+    pub(crate) ready: u64,
+    pub(crate) desired: u64,
+    pub(crate) object: DynamicObject,
+}
+
 /// The key of a member in the result of [`of_all`].
 pub(crate) fn key(object: &MultiCluster) -> String {
     owner_label(&object.namespace().unwrap_or_default(), &object.name_any())
@@ -58,11 +67,27 @@ pub(crate) async fn of_all(cluster: &Cluster, objects: Vec<&MultiCluster>) -> BT
 }
 
 async fn of(cluster: &Cluster, object: &MultiCluster) -> Option<Workloads> {
-    if object.spec.apply.destination().kube_config.is_some() {
+    if is_remote(object) {
         return None;
     }
+    let home = object.namespace().unwrap_or_default();
+    let payload = manifests::of(cluster, &home, &object.spec).await.unwrap_or_default();
+    Some(read(cluster, object, payload).await?.0)
+}
+
+/// Whether the payload runs in another cluster than its MultiCluster.
+pub(crate) fn is_remote(object: &MultiCluster) -> bool {
+    object.spec.apply.destination().kube_config.is_some()
+}
+
+/// The workloads of a member with this payload, and the objects of those that exist.
+pub(crate) async fn read(
+    cluster: &Cluster,
+    object: &MultiCluster,
+    payload: Vec<Manifest>,
+) -> Option<(Workloads, Vec<Live>)> {
     let mut reads = Vec::new();
-    for (kind, namespace, name) in named(cluster, object).await {
+    for (kind, namespace, name) in named(object, payload) {
         let Some(&(_, desired, ready)) = KINDS.iter().find(|(known, ..)| *known == kind) else { continue };
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("apps", "v1", &kind));
         let api = Api::<DynamicObject>::namespaced_with(cluster.client.clone(), &namespace, &resource);
@@ -70,7 +95,7 @@ async fn of(cluster: &Cluster, object: &MultiCluster) -> Option<Workloads> {
             (cluster.call(api.get_opt(&name)).await, (kind, namespace, name), desired, ready)
         });
     }
-    let mut seen = Workloads::default();
+    let (mut seen, mut objects) = (Workloads::default(), Vec::new());
     let mut reads = stream::iter(reads).buffered(CONCURRENCY);
     while let Some((live, id, desired, ready)) = reads.next().await {
         let name = format!("{} {}/{}", id.0, id.1, id.2);
@@ -81,16 +106,18 @@ async fn of(cluster: &Cluster, object: &MultiCluster) -> Option<Workloads> {
         if live.labels().get(MULTICLUSTER_LABEL).is_some_and(|owner| *owner != key(object)) {
             continue;
         }
-        let has = |count: &str| live.data.pointer(count).and_then(serde_json::Value::as_u64) > Some(0);
+        let count = |path: &str| live.data.pointer(path).and_then(serde_json::Value::as_u64).unwrap_or(0);
+        let (ready, desired) = (count(ready), count(desired));
         let minimum = live.annotations().get(MIN_AVAILABLE_ANNOTATION);
         let is_exempt = minimum.is_some_and(|minimum| matches!(minimum.trim(), "0" | "0%"));
-        if has(ready) {
+        if ready > 0 {
             seen.up.push(name);
-        } else if has(desired) && !is_exempt {
+        } else if desired > 0 && !is_exempt {
             seen.down.push(name);
         }
+        objects.push(Live { kind: id.0, ready, desired, object: live });
     }
-    Some(seen)
+    Some((seen, objects))
 }
 
 /// Kind, namespace and name.
@@ -103,9 +130,8 @@ fn applied(object: &MultiCluster) -> impl Iterator<Item = Id> {
 }
 
 /// The objects in the payload or the inventory, except those that are meant to stay on a standby.
-async fn named(cluster: &Cluster, object: &MultiCluster) -> BTreeSet<Id> {
+fn named(object: &MultiCluster, payload: Vec<Manifest>) -> BTreeSet<Id> {
     let home = object.namespace().unwrap_or_default();
-    let payload = manifests::of(cluster, &home, &object.spec).await.unwrap_or_default();
     let mut ids: BTreeSet<Id> = (payload.into_iter())
         .filter(|manifest| manifest.group == "apps" && manifest.stays().is_none())
         .map(|manifest| (manifest.kind, manifest.namespace.unwrap_or_else(|| home.clone()), manifest.name))

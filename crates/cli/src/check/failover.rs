@@ -72,7 +72,7 @@ fn fleet(view: &FleetView, members: &[&Located]) -> Vec<Finding> {
             .filter_map(|one| Some((&one.object.spec, one.object.status.as_ref()?)))
             .max_by_key(|(_, status)| status.leading)
     };
-    let Outlook { verdict, remedy, unfit } = outlook(view, found);
+    let Outlook { verdict, remedy, unfit, .. } = outlook(view, found);
     findings.extend(unfit.iter().map(|unfit| {
         let message = said(&format!("a standby cannot take over: {}", unfit.seen));
         Finding::warn(Topic::Failover, message, "see why: flagship explain")

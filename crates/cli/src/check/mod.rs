@@ -1,7 +1,7 @@
 //! `flagship check`: would a failover succeed? Reads and asks, and changes nothing.
 
 mod cache;
-mod certificates;
+pub(crate) mod certificates;
 mod clocks;
 mod daemon;
 mod failover;
@@ -17,6 +17,7 @@ mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flagship_k8s_api::MultiCluster;
 use futures::future::join_all;
 
 use crate::args::{CheckArgs, CheckOutput};
@@ -177,7 +178,11 @@ async fn certificates_and_links(
     // With a directory given, Secrets add to it but need not be there.
     let mut could_ask = true;
     let mut without_secret = BTreeSet::new();
-    let secrets = join_all(clusters.iter().map(|cluster| secrets(args, cluster, objects))).await;
+    let secrets = clusters.iter().map(|cluster| {
+        let own = objects.iter().filter(|one| one.context == cluster.context).map(|one| &one.object);
+        secrets(&args.secret, &args.service_account, cluster, own.collect())
+    });
+    let secrets = join_all(secrets).await;
     for (cluster, secrets) in clusters.iter().zip(secrets) {
         let Some(secrets) = secrets else {
             let message = format!(
@@ -208,27 +213,31 @@ async fn certificates_and_links(
 }
 
 /// The Secrets that may hold the certificates of a cluster's members; `None` if its daemon mounts none.
-async fn secrets(
-    args: &CheckArgs,
+pub(crate) async fn secrets(
+    secret: &str,
+    service_account: &str,
     cluster: &Cluster,
-    objects: &[Located],
+    objects: Vec<&MultiCluster>,
 ) -> Option<Vec<Result<Option<certificates::Material>, Finding>>> {
-    if certificates::needs_no_secret(cluster, &args.service_account).await {
+    if certificates::needs_no_secret(cluster, service_account).await {
         return None;
     }
-    let daemon = args.service_account.split(':').next().unwrap_or_default();
-    let mut places = BTreeMap::from([(args.secret.clone(), BTreeSet::from([daemon]))]);
-    for object in objects.iter().filter(|object| object.context == cluster.context) {
-        if object.object.uses_cluster_identity() {
+    let daemon = service_account.split(':').next().unwrap_or_default();
+    let mut places = BTreeMap::from([(secret.to_owned(), BTreeSet::from([daemon]))]);
+    for object in objects {
+        if object.uses_cluster_identity() {
             // It is in the daemon's namespace, as is a Secret with both kinds of URI.
             places.entry(flagship_types::ClusterIdentity::SECRET.into()).or_default().insert(daemon);
             continue;
         }
         // A member's name has the form of any object's, and not every callsign makes one.
-        let own = Some(format!("{}-{}", args.secret, object.callsign()))
+        let own = Some(format!("{secret}-{}", object.fleet()))
             .filter(|name| flagship_types::MemberName::new(name).is_ok());
-        for name in own.into_iter().chain([args.secret.clone()]) {
-            places.entry(name).or_default().extend([daemon, &object.namespace]);
+        for name in own.into_iter().chain([secret.to_owned()]) {
+            places
+                .entry(name)
+                .or_default()
+                .extend([daemon, object.metadata.namespace.as_deref().unwrap_or_default()]);
         }
     }
     let reads = places.iter().map(|(name, namespaces)| certificates::from_secret(cluster, namespaces, name));

@@ -21,7 +21,7 @@ pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
     for caveat in scene.view.caveats() {
         scene.say(&format!("warning: {caveat}"))?;
     }
-    let Outlook { verdict, remedy, unfit } =
+    let Outlook { verdict, remedy, unfit, .. } =
         outlook(&scene.view, |name| scene.find(name).map(|one| (&one.spec, &one.status)));
     let sound = remedy.is_none() && scene.view.payload_alarm.is_none();
     let alarm = scene
@@ -45,7 +45,7 @@ pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
 }
 
 /// Why this member leads, or does not.
-fn why(one: &Found, leader: Option<&Found>) -> String {
+pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
     if !one.alive {
         return "its daemon appears to be down, so its status is stale".into();
     }

@@ -6,9 +6,10 @@ use serde::Serialize;
 use flagship_k8s_api::LeadPhases;
 
 use super::args::HistoryArgs;
-use super::scene::Scene;
+use super::scene::{Found, Scene};
 use crate::args::Output;
 use crate::exit::{Exit, Stop};
+use crate::hints::Hints;
 use crate::liveness::age;
 use crate::out::print;
 use crate::style::{Cell, Style, table};
@@ -16,29 +17,29 @@ use crate::style::{Cell, Style, table};
 /// One thing that happened. The shape of `-o json` and `-o yaml`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Entry {
+pub(crate) struct Entry {
     /// When.
-    time: Timestamp,
+    pub(crate) time: Timestamp,
     /// Who says so.
-    member: String,
+    pub(crate) member: String,
     /// What, in one word.
     #[serde(rename = "type")]
-    kind: String,
+    pub(crate) kind: String,
     /// Under which term; 0 if under none.
-    term: i64,
+    pub(crate) term: i64,
     /// Of a lead that began: why.
     #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// Of a lead that began: how long it took, counted from the cause.
     #[serde(skip_serializing_if = "Option::is_none")]
-    phases: Option<LeadPhases>,
+    pub(crate) phases: Option<LeadPhases>,
     /// A sentence.
-    message: String,
+    pub(crate) message: String,
 }
 
 pub(crate) async fn run(args: &HistoryArgs) -> Result<Exit, Stop> {
     let scene = Scene::look(&args.fleet.clusters, args.fleet.fleet.as_ref()).await?;
-    let entries = entries(&scene, args.leads);
+    let entries = entries(&scene.found, &scene.hints, args.leads);
     let broken =
         |error: &dyn std::fmt::Display| Stop::failure(format!("cannot serialize the history: {error}"));
     let now = Timestamp::now();
@@ -58,9 +59,9 @@ pub(crate) async fn run(args: &HistoryArgs) -> Result<Exit, Stop> {
     Ok(if scene.unreachable.is_empty() { Exit::Success } else { Exit::Unreachable })
 }
 
-fn entries(scene: &Scene, leads: bool) -> Vec<Entry> {
+pub(crate) fn entries(found: &[Found], hints: &Hints, leads: bool) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
-    for one in &scene.found {
+    for one in found {
         entries.extend(one.status.history.iter().filter(|entry| !leads || entry.phases.is_some()).map(
             |entry| Entry {
                 time: entry.time.0,
@@ -69,7 +70,7 @@ fn entries(scene: &Scene, leads: bool) -> Vec<Entry> {
                 term: entry.term,
                 reason: entry.reason.clone(),
                 phases: entry.phases,
-                message: scene.hints.complete(&entry.message),
+                message: hints.complete(&entry.message),
             },
         ));
     }

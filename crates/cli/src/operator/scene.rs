@@ -19,7 +19,7 @@ use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
 use crate::selection::ambiguous;
-use crate::status::view::FleetView;
+use crate::status::view::{FleetView, MemberView};
 use crate::style::{INDENT, Style, wrap};
 
 /// How often a member's status is read while something is waited for.
@@ -124,10 +124,10 @@ pub(super) fn not_found(wanted: Option<&Callsign>, unreachable: &[(String, Strin
 }
 
 impl Found {
-    pub(super) fn new(object: &MultiCluster, cluster: &Cluster, view: &FleetView) -> Self {
+    pub(crate) fn new(object: &MultiCluster, cluster: &Cluster, members: &[MemberView]) -> Self {
         let name = member_name(object, &cluster.context).to_owned();
         let is_it = |context: &Option<String>| context.as_deref() == Some(cluster.context.as_str());
-        let row = view.members.iter().find(|row| row.member == name && is_it(&row.context));
+        let row = members.iter().find(|row| row.member == name && is_it(&row.context));
         Self {
             object: object.metadata.name.clone().unwrap_or_default(),
             namespace: object.metadata.namespace.clone().unwrap_or_default(),

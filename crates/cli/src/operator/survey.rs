@@ -42,7 +42,7 @@ impl Survey {
             let Ok(cluster) = cluster else { continue };
             for (object, _) in answer.objects.iter().flatten() {
                 if let Some(scene) = scenes.get_mut(&object.fleet()) {
-                    scene.found.push(Found::new(object, cluster, &scene.view));
+                    scene.found.push(Found::new(object, cluster, &scene.view.members));
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 mod commands;
 mod contexts;
+mod dashboard;
 mod drain;
 mod drill;
 mod estate;

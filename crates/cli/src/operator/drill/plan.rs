@@ -36,7 +36,7 @@ impl<'a> Plan<'a> {
             return Err(refusal(Exit::Unreachable, &format!("{context} is unreachable: {reason}")));
         }
         let home = scene.leader()?;
-        let Outlook { verdict, remedy, unfit } =
+        let Outlook { verdict, remedy, unfit, .. } =
             outlook(&scene.view, |name| scene.find(name).map(|one| (&one.spec, &one.status)));
         if let Some(remedy) = remedy {
             let unfit = unfit.into_iter().map(|one| one.why);

@@ -28,6 +28,11 @@ pub struct PodReason {
 }
 
 impl PodReason {
+    /// The reason of one Pod object; `None` if it is ready. Never includes a container's output.
+    pub fn of(pod: &Value) -> Option<Self> {
+        of_pod(pod)
+    }
+
     fn new(subject: &str, state: &Value, is_failure: bool) -> Self {
         let parts = [Some(subject), state["reason"].as_str(), state["message"].as_str()];
         let text = Vec::from_iter(parts.into_iter().flatten()).join(": ");

@@ -1,0 +1,222 @@
+//! One fleet as the page gets it. Fields are copied one by one, so a spec never reaches the browser.
+
+use flagship_k8s_api::{LeadPhases, MultiClusterStatus};
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::estate::{Estate, Fleet, Seat};
+use super::grid::Text;
+use super::payload::Workload;
+use super::verdict::verdict;
+use crate::hints::Hints;
+use crate::operator::explain::why;
+use crate::operator::history::{Entry, entries};
+use crate::operator::scene::Found;
+use crate::status::view::FleetView;
+
+#[derive(Serialize)]
+pub(super) struct Detail {
+    id: String,
+    term: Option<i64>,
+    problems: Vec<Text>,
+    /// Whether a failover would succeed, why members could not take over, and what to do.
+    outlook: Text,
+    reasons: Vec<Text>,
+    remedy: Option<Text>,
+    /// In the order of the row's cells.
+    members: Vec<Member>,
+    /// Oldest first, as are the events.
+    leads: Vec<Lead>,
+    events: Vec<Event>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Member {
+    rank: i64,
+    /// Why it leads or does not. `None` if its cluster's data is stale.
+    why: Option<Text>,
+    /// Whether links and objects are only what its daemon last reported.
+    stale: bool,
+    conditions: Vec<Condition>,
+    certificate_error: Option<String>,
+    links: Vec<Link>,
+    objects: Vec<Object>,
+    workloads: Vec<Workload>,
+    workloads_read_at: Option<Timestamp>,
+}
+
+#[derive(Serialize)]
+struct Condition {
+    name: String,
+    reason: String,
+    message: Text,
+}
+
+/// How one member sees another.
+#[derive(Serialize)]
+struct Link {
+    to: String,
+    state: String,
+    since: Option<Timestamp>,
+    address: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Object {
+    kind: String,
+    namespace: String,
+    name: String,
+    /// Its state in the inventory, or `Kept`.
+    state: &'static str,
+}
+
+#[derive(Serialize)]
+struct Lead {
+    member: String,
+    term: i64,
+    time: Timestamp,
+    reason: Option<String>,
+    phases: LeadPhases,
+    /// Whether the member is known to hold it now.
+    current: bool,
+}
+
+#[derive(Serialize)]
+struct Event {
+    time: Timestamp,
+    member: String,
+    kind: String,
+    message: Text,
+}
+
+impl Detail {
+    pub(super) fn new(estate: &Estate, fleet: &Fleet<'_>) -> Self {
+        let hints = estate.hints.of_fleet(Some(fleet.callsign));
+        let text = |message: &String| Text::new(message, &hints);
+        let verdict = verdict(estate, fleet);
+        // Stale members are included: their history is still true.
+        let members = fleet.view.map(|view| view.members.as_slice()).unwrap_or_default();
+        let found: Vec<Found> = fleet
+            .seats
+            .iter()
+            .map(|seat| Found::new(&seat.one.object, &seat.reading.cluster, members))
+            .collect();
+        let leader = fleet.leader().and_then(|leader| found.iter().find(|one| one.name == leader.one.member));
+        let history = entries(&found, &hints, false);
+        let explained =
+            fleet.seats.iter().zip(&found).map(|(seat, one)| member(seat, &why(one, leader), &hints));
+        let failover = &verdict.failover;
+        let is_in_outlook =
+            |problem: &&String| **problem == failover.verdict || failover.reasons.contains(problem);
+        Self {
+            id: fleet.id.clone(),
+            term: fleet.view.map(|view| view.term),
+            problems: verdict.problems.iter().filter(|problem| !is_in_outlook(problem)).map(text).collect(),
+            outlook: text(&failover.verdict),
+            reasons: failover.reasons.iter().map(text).collect(),
+            remedy: failover.remedy.as_ref().map(text),
+            members: explained.collect(),
+            leads: leads(&history, fleet.view),
+            events: (history.into_iter())
+                .map(|Entry { time, member, kind, message, .. }| Event {
+                    time,
+                    member,
+                    kind,
+                    message: text(&message),
+                })
+                .collect(),
+        }
+    }
+}
+
+fn member(seat: &Seat<'_>, why: &str, hints: &Hints) -> Member {
+    let conditions =
+        seat.member.filter(|member| !member.daemon_down).into_iter().flat_map(|one| &one.conditions);
+    // Several conditions often carry one message, and the explanation may quote it.
+    let mut said = vec![why];
+    let conditions = conditions.filter(|condition| {
+        let is_new = !said.iter().any(|text| text.contains(&condition.message));
+        said.push(&condition.message);
+        is_new
+    });
+    let conditions = conditions.map(|condition| Condition {
+        name: format!("{}={}", condition.kind, condition.status),
+        reason: condition.reason.clone(),
+        message: Text::new(&condition.message, hints),
+    });
+    let peers = seat.status().into_iter().flat_map(|status| &status.members);
+    let links = peers.filter(|peer| peer.name != seat.one.member).map(|peer| Link {
+        to: peer.name.clone(),
+        state: peer.state.clone(),
+        since: peer.since.as_ref().map(|time| time.0),
+        address: peer.address.clone(),
+    });
+    let inspection = seat.inspection.filter(|one| seat.member.is_some() && one.summary.is_some());
+    Member {
+        rank: seat.one.object.spec.rank,
+        why: seat.member.map(|_| Text::new(why, hints)),
+        stale: seat.live_status().is_none() || seat.member.is_some_and(|member| member.stale.is_some()),
+        conditions: conditions.collect(),
+        certificate_error: seat.certificate().and_then(|certificate| certificate.clone().err()),
+        links: links.collect(),
+        objects: seat.status().map(objects).unwrap_or_default(),
+        workloads: inspection.map(|one| one.workloads.clone()).unwrap_or_default(),
+        workloads_read_at: inspection.map(|one| one.at),
+    }
+}
+
+fn objects(status: &MultiClusterStatus) -> Vec<Object> {
+    let object = |kind: &String, namespace: &String, name: &String, state| Object {
+        kind: kind.clone(),
+        namespace: namespace.clone(),
+        name: name.clone(),
+        state,
+    };
+    let applied =
+        status.inventory.iter().map(|one| object(&one.kind, &one.namespace, &one.name, one.state.as_str()));
+    applied
+        .chain(status.kept.iter().map(|one| object(&one.kind, &one.namespace, &one.name, "Kept")))
+        .collect()
+}
+
+/// One for each member and term. A lead may have several entries, and the last has the most phases.
+fn leads(history: &[Entry], view: Option<&FleetView>) -> Vec<Lead> {
+    let leaders = view.map(|view| view.leaders.as_slice()).unwrap_or_default();
+    let mut leads: Vec<Lead> = Vec::new();
+    for entry in history {
+        let Some(phases) = entry.phases else { continue };
+        match leads.iter_mut().find(|lead| lead.member == entry.member && lead.term == entry.term) {
+            Some(lead) if lead.phases.payload_ready_ms.is_none() => lead.phases = phases,
+            Some(_) => {}
+            None => leads.push(Lead {
+                member: entry.member.clone(),
+                term: entry.term,
+                time: entry.time,
+                reason: entry.reason.clone(),
+                phases,
+                current: leaders
+                    .iter()
+                    .any(|leader| leader.member == entry.member && leader.term == entry.term),
+            }),
+        }
+    }
+    // The entry of a long lead may have dropped out of the history.
+    for leader in leaders {
+        if let Some(time) = leader.since
+            && !leads.iter().any(|lead| lead.current && lead.member == leader.member)
+        {
+            let (member, term) = (leader.member.clone(), leader.term);
+            leads.push(Lead {
+                member,
+                term,
+                time,
+                reason: None,
+                phases: LeadPhases::default(),
+                current: true,
+            });
+        }
+    }
+    leads.sort_by_key(|lead| (lead.time, lead.term));
+    leads
+}
