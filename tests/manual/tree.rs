@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What builds and tools leave in a checkout.
-const NOT_OURS: [&str; 5] = [".git", "target", "dist", "corpus", "artifacts"];
+const NOT_OURS: [&str; 6] = [".git", "target", "dist", "corpus", "artifacts", "node_modules"];
 
 /// All files below a directory. Cargo runs these tests in the project's root.
 pub(crate) fn files(directory: impl AsRef<Path>) -> Vec<PathBuf> {
