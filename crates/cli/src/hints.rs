@@ -201,7 +201,7 @@ impl Hints {
         if verb != "migrate" && !has_flag(call, &["--fleet", "--discover", "--pre", "--all"]) {
             // What the user selected is always repeated: it may be all that names the namespace.
             let own = self.fleet.as_deref().filter(|_| FLEET_VERBS.contains(&verb));
-            let selected = self.clusters.fleet.as_ref().map(|fleet| fleet.as_str());
+            let selected = self.clusters.fleet.as_ref().map(flagship_types::Callsign::as_str);
             flags.extend(own.or(selected).map(|fleet| flag("--fleet", fleet)));
         }
         flags
