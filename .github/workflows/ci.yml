@@ -19,8 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The test harness builds earlier releases from the history.
-          fetch-depth: 0
+          # A shallow clone is enough: only the upgrade suite in .ci/long builds releases from the history.
           persist-credentials: false
 
       - name: Free disk space for the Rust and Kubernetes builds
