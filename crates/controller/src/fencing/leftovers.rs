@@ -92,7 +92,7 @@ impl Sweep {
         match self.caller.call(Verb::Delete, api.delete(&name, &params)).await {
             Err(error) if error.is_not_found() => Ok(()),
             other => other.map(|_| {
-                info!(name, "deleted a leftover admission policy or binding of a deleted MultiCluster")
+                info!(name, "deleted a leftover admission policy or binding of a deleted MultiCluster");
             }),
         }
     }

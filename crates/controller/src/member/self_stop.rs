@@ -178,7 +178,7 @@ impl Session {
                     warn!(%error, %term, "cannot record the stop in the status; stopping the payload anyway");
                 }
                 Err(_) => {
-                    warn!(%term, "timed out recording the stop in the status; stopping the payload anyway")
+                    warn!(%term, "timed out recording the stop in the status; stopping the payload anyway");
                 }
             }
             let note = format!("stopping the payload: {because} (Quorum mode)");

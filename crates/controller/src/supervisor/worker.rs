@@ -75,7 +75,7 @@ impl Worker {
                     held_by,
                     "this MultiCluster is being deleted and no longer has \
                     Flagship's finalizer; ignoring it"
-                )
+                );
             });
         }
         span.in_scope(|| info!("managing this MultiCluster"));
