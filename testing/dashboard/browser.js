@@ -125,7 +125,7 @@ function stories() {
     // Chromium logs each failed poll.
     tab.page.removeAllListeners("console");
     tab.errors = tab.errors.filter((error) => !error.includes("net::ERR_"));
-    await tab.audit("command-stopped");
+    await tab.audit("command-stopped", "Disconnected");
   });
 }
 

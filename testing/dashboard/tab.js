@@ -46,8 +46,12 @@ export class Tab {
   }
 
   /** Fails on any console error so far, and on axe violations in either theme. @param {string} name */
-  async audit(name) {
+  async audit(name, connection = "live") {
+    let headline = null;
     for (const colorScheme of /** @type {const} */ (["dark", "light"])) {
+      // On a slow machine axe blocks the page for so long that its data expires.
+      await this.shows("#connection", connection);
+      headline = await this.page.locator("h1").textContent();
       await this.page.emulateMedia({ colorScheme });
       if (this.shots) {
         mkdirSync(this.shots, { recursive: true });
@@ -59,7 +63,7 @@ export class Tab {
       assert.deepEqual(found, [], `${name}, ${colorScheme}`);
     }
     assert.deepEqual(this.errors, [], name);
-    console.log(`ok ${name}: ${await this.page.locator("h1").textContent()}`);
+    console.log(`ok ${name}: ${headline}`);
   }
 
   /** Opens a fleet, audits it, and goes back. @param {string} name @param {string} [id] Default: the worst. */

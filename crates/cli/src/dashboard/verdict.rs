@@ -110,7 +110,7 @@ pub(super) fn verdict(estate: &Estate, fleet: &Fleet<'_>) -> Verdict {
             problems.push(failover.verdict.clone());
         }
         State::Unknown | State::FailoverUnknown => {
-            problems.extend(doubts.iter().chain(&blind_spots).cloned())
+            problems.extend(doubts.iter().chain(&blind_spots).cloned());
         }
         _ => {}
     }
