@@ -227,7 +227,7 @@ async fn what_cannot_be_applied_is_no_difference(shop: &Shop) {
     for (yaml, expected) in [
         (map("a", ", dta: {}"), ".dta: field not declared in schema"),
         (map("kube-root-ca.crt", ""), "exists and was not created by this MultiCluster"),
-        (map("a", "").replace("v1", "v7"), "this cluster serves no kind ConfigMap in v7"),
+        (map("a", "").replace("v1", "v7"), "this cluster has no kind ConfigMap in v7"),
     ] {
         let (exit, text) = shop.diff(&yaml, &["-n", "shop"]).await;
         eprintln!("{text}");

@@ -18,7 +18,7 @@ done
 
 step "the Application is not ready before Argo CD says so"
 start_fleet
-eventually says '^False.*Application.*has not looked at it' condition newyork Ready multicluster/newyork
+eventually says '^False.*Application.*has not reconciled it' condition newyork Ready multicluster/newyork
 for cluster in newyork sheffield; do start_local_controller $cluster; done
 eventually leads newyork
 says Running k newyork get pods -l app=db
@@ -38,7 +38,7 @@ keeps "$data" newyork
 step "without its finalizer Argo CD leaves everything, and the daemon deletes the workloads"
 k sheffield get configmap payload -o yaml | sed 's/resources-finalizer.argocd.argoproj.io//' | k sheffield replace -f - >/dev/null
 eventually says '^$' k sheffield get application db -o 'jsonpath={.metadata.finalizers[*]}'
-eventually says 'leaves its objects behind' k sheffield events --for multicluster/sheffield
+eventually says 'does not delete its objects' k sheffield events --for multicluster/sheffield
 begin_switchover newyork
 eventually leads newyork
 none sheffield applications,deployments,pods

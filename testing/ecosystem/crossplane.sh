@@ -30,7 +30,7 @@ done
 step "the claim is not ready before Crossplane says so"
 stop newyork-crossplane
 start_fleet
-eventually says '^False.*Database.*has not looked at it' condition newyork Ready multicluster/newyork
+eventually says '^False.*Database.*has not reconciled it' condition newyork Ready multicluster/newyork
 start_crossplane newyork
 eventually leads newyork
 says Running k newyork get pods -l app=db

@@ -8,7 +8,7 @@ source "$ROOT/testing/ecosystem/lib/flux.sh"
 
 step "lint warns of what does not go with a move"
 yq -r '.data[]' "$EXAMPLE/flux/payload.yaml" | sed 's/true/false/' >careless.yaml
-says 'leaves behind what it made.*set spec.wait' flagship payload lint -f careless.yaml
+says 'does not delete its objects.*set spec.wait' flagship payload lint -f careless.yaml
 
 start_git
 cp -r "$EXAMPLE/flux/repository" git/apps

@@ -20,7 +20,7 @@ done
 step "the instance is not ready before kro says so"
 stop newyork-kro
 start_fleet
-eventually says '^False.*Database.*has not looked at it' condition newyork Ready multicluster/newyork
+eventually says '^False.*Database.*has not reconciled it' condition newyork Ready multicluster/newyork
 start_kro newyork
 eventually leads newyork
 says Running k newyork get pods -l app=db

@@ -71,7 +71,7 @@ step "a certificate that comes long before its key does no harm"
 links=$(handshakes sheffield)
 issue sheffield today
 cat sheffield.pem >"${SVID[sheffield]}"
-eventually grep -q 'svid.0.key is not the key.*stay in use' logs/sheffield-flagship
+eventually grep -q 'svid.0.key does not match the certificate.*still using' logs/sheffield-flagship
 write sheffield
 eventually relinked sheffield "$links"
 
@@ -88,7 +88,7 @@ all_well 'certificates|links' --tls-dir pki
 
 step "SPIRE is down: an overdue SVID is reported, and an expired one still links"
 rotate sheffield sheffield-server -age 50m
-says 'warn .*expires in [0-9]+m.* -> SPIRE renews it' findings certificates --tls-dir pki
+says 'warn .*expires in [0-9]+m.* -> SPIRE should renew it' findings certificates --tls-dir pki
 rotate sheffield sheffield-server -age 3h
 says 'fail .*expired at' findings certificates --tls-dir pki
 rotate sheffield sheffield-server
@@ -96,7 +96,7 @@ rotate sheffield sheffield-server
 step "an SVID of another trust domain is refused"
 DOMAIN=other.example.com issue newyork newyork-server
 write newyork
-eventually grep -q 'not believed.*other.example.com' logs/sheffield-flagship
+eventually grep -q 'unverifiable.*other.example.com' logs/sheffield-flagship
 says 'fail .*trust domain other.example.com' findings certificates --tls-dir pki
 rotate newyork newyork-server
 eventually all_well 'certificates|links' --tls-dir pki

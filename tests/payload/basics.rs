@@ -168,7 +168,7 @@ pub(crate) async fn a_hundred_objects_and_a_stuck_one(client: &kube::Client) {
         bench.cluster.delete_all(&bench.owner, &Open::new(1), Duration::from_secs(1), &bench.tracker).await;
     let stuck = stuck.unwrap_err().to_string();
     eprintln!("{stuck}");
-    assert!(stuck.contains("ConfigMap pt-hundred/held (held by finalizer example.org/wait)"), "{stuck}");
+    assert!(stuck.contains("ConfigMap pt-hundred/held (blocked by finalizer example.org/wait)"), "{stuck}");
     let free = json!({"metadata": {"finalizers": null}});
     bench.config_maps().patch("held", &PatchParams::default(), &Patch::Merge(free)).await.unwrap();
     assert_eq!(bench.delete_all().await, Ok(1));

@@ -54,7 +54,7 @@ pub(crate) async fn a_field_that_cannot_change_has_a_way_out(client: &kube::Clie
     let refused = bench.apply(&unfit, false).await.unwrap_err().to_string();
     eprintln!("{refused}");
     assert!(
-        refused.contains("spec.template.metadata.labels") && !refused.contains("delete the object"),
+        refused.contains("spec.template.metadata.labels") && !refused.contains("kube-vip.io/recreate"),
         "{refused}"
     );
     assert_eq!(deployments.get("web").await.unwrap().metadata.uid, newest.metadata.uid);

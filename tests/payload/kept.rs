@@ -76,7 +76,7 @@ pub(crate) async fn an_assigned_address_is_kept_unless_it_would_draw_traffic(cli
     let inventory = bench.tracker.borrow().inventory.clone();
     let effects = bench.cluster.move_effects(&bench.owner, &inventory).await.unwrap();
     assert_eq!((effects.kept.len(), effects.deleted.len()), (2, 2), "{effects:?}");
-    assert!(effects.deleted[0].contains("floating with the address 192.0.2.7"), "{effects:?}");
+    assert!(effects.deleted[0].contains("floating with address 192.0.2.7"), "{effects:?}");
 
     bench.delete_all().await.unwrap();
     assert_eq!(bench.names("Service").await, ["assigned", "dropped-later"]);

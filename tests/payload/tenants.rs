@@ -30,7 +30,7 @@ async fn is_refused(second: &Bench) {
     let before = second.config_maps().get("one").await.unwrap();
     let payload = config_map("one", "blog") + &config_map("own", "blog");
     let refused = second.apply(&payload, true).await.unwrap_err().to_string();
-    assert!(refused.contains("belongs to the MultiCluster") && !refused.contains("set spec"), "{refused}");
+    assert!(refused.contains("belongs to MultiCluster") && !refused.contains("set spec"), "{refused}");
     assert_eq!(second.delete_all().await, Ok(1));
     assert_eq!(second.config_maps().get("one").await.unwrap(), before);
 }

@@ -363,7 +363,10 @@ pub(crate) async fn an_operator_that_replaces_the_owners_holds_the_stop_until_th
     let stops = async {
         let error =
             cluster.delete_all(&bench.owner, &Open::new(1), TIMEOUT, &bench.tracker).await.unwrap_err();
-        assert!(error.to_string().contains("removes the protection") && !is_deleted().await, "{error}");
+        assert!(
+            error.to_string().contains("keeps removing the PVC's deletion protection") && !is_deleted().await,
+            "{error}"
+        );
         let permits = Open::new(1);
         permits.left.store(0, Ordering::SeqCst);
         let again = cluster.delete_all(&bench.owner, &permits, TIMEOUT, &bench.tracker).await;

@@ -129,7 +129,7 @@ async fn one_process_is_the_witness_of_two_fleets() {
     paris.sees("witness", |witness| witness.state == State::Alive && witness.linked).await;
     witness.terminate();
     let (_, log) = witness.ended().await;
-    assert!(log.contains("fleet red has no witness here: there is no certificate for it"), "{log}");
+    assert!(log.contains("cannot serve fleet red: no certificate found"), "{log}");
 }
 
 /// With nobody to tell it what they know, it does not vote before an operator vouches for it.
@@ -152,8 +152,8 @@ async fn a_lost_record_is_vouched_for_once() {
         witness.terminate();
         let (_, log) = witness.ended().await;
         admit = format!("--admit=federation={begun}");
-        assert!(log.contains(&format!("start it with --admit federation={begun}")), "{log}");
-        assert!(log.contains("is about another record than this one"), "{log}");
+        assert!(log.contains(&format!("restart with --admit federation={begun}")), "{log}");
+        assert!(log.contains("the current voting record has the number"), "{log}");
 
         let args = ["--callsign=federation", &admit];
         let witness = Witness::start(&own, state.path(), &args).await;
@@ -176,18 +176,18 @@ async fn a_state_that_cannot_be_trusted_ends_it_with_a_sentence() {
     let witness = Witness::start(&own, state.path(), &args).await;
     eventually("it has begun", async || record(state.path(), "federation")).await;
     let second = Witness::refused(&own, state.path(), &args).await;
-    assert!(second.contains("another flagship witness uses it"), "{second}");
+    assert!(second.contains("is locked by another flagship witness"), "{second}");
     witness.kill().await;
 
     let file = state.path().join("fleet-federation.json");
     let whole = std::fs::read(&file).unwrap();
     std::fs::write(&file, &whole[..whole.len() - 20]).unwrap();
     let damaged = Witness::refused(&own, state.path(), &args).await;
-    assert!(damaged.contains(file.to_str().unwrap()) && damaged.contains("is damaged"), "{damaged}");
+    assert!(damaged.contains(file.to_str().unwrap()) && damaged.contains("is corrupt"), "{damaged}");
     assert_eq!(std::fs::read(&file).unwrap().len(), whole.len() - 20, "it is left as it was");
 
     let missing = Witness::refused(&own, &state.path().join("no"), &args).await;
-    assert!(missing.contains("its volume is not mounted"), "{missing}");
+    assert!(missing.contains("mount its volume"), "{missing}");
 }
 
 /// `text.parse_address()` reads better than the constructor in a list of seeds.

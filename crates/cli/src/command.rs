@@ -229,7 +229,7 @@ mod tests {
     fn wrong_usage_is_refused_with_a_reason() {
         for (args, said) in [
             (&["run", "--metrics-bind-address", "8080"][..], "expected :PORT"),
-            (&["run", "--expired-certificate-grace", "3d"], "is not a duration"),
+            (&["run", "--expired-certificate-grace", "3d"], "is not a valid duration"),
             (&["run", "--on-shutdown", "explode"], "possible values: hold, handover"),
             (&["status", "-n", "a", "-A"], "cannot be used with"),
             (&["fleet", "forget", "newyork"], "--reason"),

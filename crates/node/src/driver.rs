@@ -112,7 +112,7 @@ impl Driver {
             // Before anything else, even before the answer that woke us: did we sleep through something?
             let tolerated = self.machine.election().pause_tolerance();
             if let Some(missed) = pauses.observe((now, wall_ms()), due, tolerated) {
-                debug!(?missed, "this process did not run");
+                debug!(?missed, "this process was frozen");
                 self.machine.paused(missed, now);
             }
             match wake {
@@ -130,7 +130,7 @@ impl Driver {
         for link in self.machine.links() {
             self.links.close(link, CloseCode::ShuttingDown);
         }
-        info!("node ends");
+        info!("member stopped");
     }
 
     fn link_event(&mut self, event: LinkEvent, now: Instant) {
@@ -143,7 +143,7 @@ impl Driver {
                 info!(?peer, ?end, "link down");
             }
             LinkEvent::ConnectFailed { address, failure, reason, refusal } => {
-                debug!(%address, reason, "cannot connect");
+                debug!(%address, reason, "cannot connect to peer");
                 if refusal.is_some() || self.machine.membership().size() <= TELLS_OF_SILENCE {
                     let (address, sentence) = (address.clone(), reason.clone());
                     let dial = FailedDial { address, failure: *failure, refusal: *refusal, sentence };
@@ -198,7 +198,7 @@ impl Driver {
                     self.records.send_replace(Some(record));
                 }
                 MachineOutput::Direct(directive) => {
-                    info!(?directive, "payload directive");
+                    info!(?directive, "payload directive changed");
                     self.directive.send_replace(directive);
                 }
                 MachineOutput::Event(event) => {
@@ -245,7 +245,7 @@ fn spawn_persister(
                         break;
                     }
                     Err(error) => {
-                        debug!(%error, "cannot store what must be durable");
+                        debug!(%error, "cannot persist the election state; retrying");
                         let _ = events.send(NodeEvent::StoreFailed(error.to_string()));
                         let wait = backoff.next().unwrap_or(MAX_STORE_BACKOFF);
                         // A newer record is worth an earlier try; a closed channel ends the node.

@@ -109,10 +109,10 @@ fn conflict(leader: &MemberName, in_force: &FleetConfig, wanted: &FleetConfig) -
         ("restartGrace", time(|config| config.restart_grace)),
     ];
     let differ: Vec<String> = (settings.into_iter().filter(|(_, (theirs, own))| theirs != own))
-        .map(|(field, (theirs, own))| format!("{field} {theirs} (here {own})"))
+        .map(|(field, (theirs, own))| format!("{field} {theirs} (this MultiCluster: {own})"))
         .collect();
     format!(
-        "the election settings of {leader}, who leads, are in force and differ from this object's: {}",
+        "the fleet uses the election settings of the leader {leader}, which differ from this MultiCluster's: {}",
         differ.join(", ")
     )
 }
@@ -130,8 +130,9 @@ mod tests {
         let wanted = FleetConfig { failback_delay: Duration::from_secs(7), ..FleetConfig::default() };
         assert_eq!(
             conflict(&"sheffield".parse().unwrap(), &quorum, &wanted),
-            "the election settings of sheffield, who leads, are in force and differ from this object's: mode Quorum (here \
-             Availability), voters newyork+sheffield+witness (here none), failbackDelay 1s (here 7s)"
+            "the fleet uses the election settings of the leader sheffield, which differ from this \
+             MultiCluster's: mode Quorum (this MultiCluster: Availability), voters newyork+sheffield+witness \
+             (this MultiCluster: none), failbackDelay 1s (this MultiCluster: 7s)"
         );
     }
 }

@@ -69,7 +69,7 @@ pub(crate) fn signer_of(certificates: &str, key: &str, path: &Path) -> Result<St
     let malformed = |problem: String| PkiError::Malformed { path: path.to_owned(), problem };
     crate::report::split_pem(certificates)
         .find(|pem| crate::report::key_matches(pem, key))
-        .ok_or_else(|| malformed("no certificate in it belongs to ca.key beside it".into()))
+        .ok_or_else(|| malformed("none of its certificates matches the ca.key in the same directory".into()))
 }
 
 pub(crate) fn each_once(names: &[MemberName]) -> Result<(), PkiError> {

@@ -9,13 +9,15 @@ use flagship_types::MemberName;
 #[derive(Debug, thiserror::Error)]
 pub enum PkiError {
     /// A key is there already.
-    #[error("{} exists already: take another directory, or --force to replace it (certificates made with it stop working)", .0.display())]
+    #[error("{} already exists: use another directory, or pass --force to replace it (certificates issued with \
+         a replaced CA key stop working)", .0.display())]
     Exists(PathBuf),
     /// The same member twice.
-    #[error("member {0} is named twice: every member of a fleet has its own name")]
+    #[error("member {0} is listed twice: each member of a fleet needs a unique name")]
     Twice(MemberName),
     /// No authority there.
-    #[error("{} is missing: give the --out DIR that flagship pki init wrote for this fleet, not {}. A new authority would not get {member} into it", file.display(), dir.display())]
+    #[error("{} is missing: set --out to the directory that flagship pki init created for this fleet, not {}. \
+         The fleet would reject {member} with a certificate from a new CA", file.display(), dir.display())]
     NoAuthority {
         /// What was looked for.
         file: PathBuf,
@@ -25,10 +27,11 @@ pub enum PkiError {
         member: MemberName,
     },
     /// The authority's certificate does not name a fleet.
-    #[error("{} does not say which fleet it is for (no URI spiffe://<trust-domain>/fleet/<callsign>): it was not made by flagship pki init; issue member certificates with the tool that made it", .0.display())]
+    #[error("{} does not identify a fleet (no URI spiffe://<trust-domain>/fleet/<callsign>), so flagship pki \
+         init did not create it: issue member certificates with the tool that created this CA", .0.display())]
     ForeignAuthority(PathBuf),
     /// A validity that ends before it begins or beyond the year 9999.
-    #[error("a validity of {0} days is out of range: 1 to 36500 days")]
+    #[error("a validity of {0} days is out of range: use 1 to 36500 days")]
     Validity(u32),
     /// Not a certificate or key.
     #[error("{}: {problem}", path.display())]
@@ -47,7 +50,7 @@ pub enum PkiError {
         source: io::Error,
     },
     /// The certificate could not be made.
-    #[error("cannot make the certificate: {0}")]
+    #[error("cannot generate the certificate: {0}")]
     Generate(#[from] rcgen::Error),
 }
 

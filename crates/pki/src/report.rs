@@ -97,7 +97,9 @@ pub fn read_authorities(dir: &Path, names: TlsNames) -> io::Result<Vec<u8>> {
 pub fn show(path: &Path, now: Timestamp) -> Result<Vec<CertificateReport>, PkiError> {
     let files = if path.is_dir() { certificate_files(path)? } else { vec![path.to_owned()] };
     if files.is_empty() {
-        let problem = "holds neither ca.crt nor tls.crt: make them with: flagship pki add-member --fleet CALLSIGN --member NAME --out DIR, for a new fleet: flagship pki init --fleet CALLSIGN --member NAME --out DIR";
+        let problem = "contains neither ca.crt nor tls.crt. For an existing fleet, run: flagship pki add-member \
+             --fleet CALLSIGN --member NAME --out DIR. For a new fleet, run: flagship pki init --fleet \
+             CALLSIGN --member NAME --out DIR";
         return Err(PkiError::Malformed { path: path.to_owned(), problem: problem.into() });
     }
     let mut reports = Vec::new();
@@ -134,7 +136,9 @@ fn certificate_files(dir: &Path) -> Result<Vec<PathBuf>, PkiError> {
 fn read(path: &Path, now: Timestamp) -> Result<Vec<CertificateReport>, PkiError> {
     let malformed = |problem: String| PkiError::Malformed { path: path.to_owned(), problem };
     if fs::metadata(path).map_err(PkiError::io(path))?.len() > MAX_FILE_BYTES {
-        return Err(malformed(format!("is larger than {MAX_FILE_BYTES} bytes: not a certificate file")));
+        return Err(malformed(format!(
+            "too large for a certificate file (more than {MAX_FILE_BYTES} bytes)"
+        )));
     }
     let text = fs::read_to_string(path).map_err(PkiError::io(path))?;
     let is_optional = path.ends_with(TlsNames::ALSO_TRUSTED);
@@ -146,11 +150,11 @@ fn read(path: &Path, now: Timestamp) -> Result<Vec<CertificateReport>, PkiError>
     let chain = fs::read(path.with_file_name(names.certificate)).ok().filter(|_| is_bundle);
     let blocks: Vec<Pem> = Pem::iter_from_buffer(text.as_bytes())
         .collect::<Result<_, _>>()
-        .map_err(|e| malformed(format!("is not PEM: {e}")))?;
+        .map_err(|e| malformed(format!("not valid PEM: {e}")))?;
     let mut reports = Vec::new();
     for block in blocks.iter().filter(|block| block.label == "CERTIFICATE") {
         let certificate =
-            block.parse_x509().map_err(|e| malformed(format!("holds a broken certificate: {e}")))?;
+            block.parse_x509().map_err(|e| malformed(format!("contains an invalid certificate: {e}")))?;
         let mut report = report(path, &block.contents, &certificate, now);
         // A bundle keeps authorities that have been replaced. Their age is nothing to this member.
         if report.is_authority && chain.as_ref().is_some_and(|chain| !leads_to(chain, &certificate)) {
@@ -159,7 +163,7 @@ fn read(path: &Path, now: Timestamp) -> Result<Vec<CertificateReport>, PkiError>
         reports.push(report);
     }
     if reports.is_empty() {
-        return Err(malformed("holds no certificate".into()));
+        return Err(malformed("contains no certificate".into()));
     }
     if let Some(leaf) = reports.first_mut().filter(|leaf| !leaf.is_authority) {
         leaf.warnings.extend(neighbour_warnings(path, names, &text));
@@ -190,7 +194,7 @@ fn report(path: &Path, der: &[u8], certificate: &X509Certificate<'_>, now: Times
 }
 
 fn validity_warnings(report: &CertificateReport, now: Timestamp) -> Vec<String> {
-    let what = if report.is_authority { "authority" } else { "certificate" };
+    let what = if report.is_authority { "CA" } else { "certificate" };
     let mut warnings = Vec::new();
     if report.not_after.as_second() <= now.as_second() {
         warnings.push(format!("the {what} expired at {}: issue a new one", report.not_after));
@@ -210,18 +214,21 @@ fn leaf_warnings(report: &CertificateReport, certificate: &X509Certificate<'_>) 
     let mut warnings = Vec::new();
     if report.identity.is_none() && report.cluster().is_none() {
         warnings.push(
-            "no URI spiffe://<trust-domain>/fleet/<callsign>/member/<name>, and no single URI spiffe://<trust-domain>/cluster/<name>: no member can use it".into(),
+            "the certificate identifies no member or cluster: it needs a URI SAN \
+             spiffe://<trust-domain>/fleet/<callsign>/member/<name>, or a single URI SAN \
+             spiffe://<trust-domain>/cluster/<name>"
+                .into(),
         );
     }
     if matches!(certificate.public_key().parsed(), Ok(PublicKey::RSA(_))) {
         warnings.push(
-            "RSA keys are refused: make an ECDSA P-256 key (cert-manager: privateKey.algorithm: ECDSA)"
+            "RSA keys are not supported: use an ECDSA P-256 key (cert-manager: privateKey.algorithm: ECDSA)"
                 .into(),
         );
     }
     let usage = certificate.extended_key_usage().ok().flatten().map(|usage| usage.value.clone());
     if !usage.is_some_and(|usage| usage.any || usage.client_auth && usage.server_auth) {
-        warnings.push("extended key usage must hold clientAuth and serverAuth".into());
+        warnings.push("the certificate's extended key usage must include clientAuth and serverAuth".into());
     }
     warnings
 }
@@ -233,13 +240,13 @@ fn neighbour_warnings(path: &Path, names: TlsNames, leaf: &str) -> Vec<String> {
     if let Ok(key) = fs::read_to_string(&key_path)
         && !key_matches(leaf, &key)
     {
-        warnings.push(format!("{} is not its key", key_path.display()));
+        warnings.push(format!("the private key {} does not match the certificate", key_path.display()));
     }
     let ca_path = path.with_file_name(names.authorities);
     if let Ok(authorities) = read_authorities(&path.with_file_name(""), names)
         && !is_issued_by(leaf.as_bytes(), &authorities)
     {
-        warnings.push(format!("no authority in {} signed it", ca_path.display()));
+        warnings.push(format!("the certificate is not signed by any CA in {}", ca_path.display()));
     }
     #[cfg(unix)]
     {
@@ -247,7 +254,7 @@ fn neighbour_warnings(path: &Path, names: TlsNames, leaf: &str) -> Vec<String> {
         let open = fs::metadata(&key_path).is_ok_and(|meta| meta.permissions().mode() & 0o007 != 0);
         if open {
             warnings
-                .push(format!("everybody on this machine can read {0}: chmod 600 {0}", key_path.display()));
+                .push(format!("the private key {0} is world-readable: chmod 600 {0}", key_path.display()));
         }
     }
     warnings

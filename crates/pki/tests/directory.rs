@@ -129,5 +129,9 @@ fn what_is_wrong_is_named() {
     fs::copy(dir.path().join("sheffield/tls.key"), dir.path().join("newyork/tls.key")).unwrap();
     fs::write(dir.path().join("newyork/ca.crt"), authority(now).certificate()).unwrap();
     let warnings = &show(&dir.path().join("newyork/tls.crt"), Timestamp::now()).unwrap()[0].warnings;
-    assert!(warnings[0].contains("is not its key") && warnings[1].contains("signed it"), "{warnings:?}");
+    assert!(
+        warnings[0].contains("does not match the certificate")
+            && warnings[1].contains("not signed by any CA"),
+        "{warnings:?}"
+    );
 }

@@ -29,7 +29,7 @@ async fn metrics(State(telemetry): State<Telemetry>, headers: HeaderMap) -> Resp
     let format = Format::negotiate(headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()));
     match telemetry.metrics() {
         Ok(text) => ([(header::CONTENT_TYPE, format.content_type())], format.write(text)).into_response(),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("metrics could not be written: {error}\n"))
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("cannot encode the metrics: {error}\n"))
             .into_response(),
     }
 }
@@ -38,8 +38,10 @@ async fn metrics(State(telemetry): State<Telemetry>, headers: HeaderMap) -> Resp
 async fn healthz(State(telemetry): State<Telemetry>) -> Response {
     match telemetry.fleets().ended().as_slice() {
         [] => "ok\n".into_response(),
-        ended => (StatusCode::SERVICE_UNAVAILABLE, format!("ended unexpectedly: {}\n", ended.join(", ")))
-            .into_response(),
+        ended => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("members stopped unexpectedly: {}\n", ended.join(", ")))
+                .into_response()
+        }
     }
 }
 
@@ -56,13 +58,13 @@ async fn leader(
     RawQuery(query): RawQuery,
 ) -> Response {
     let Ok(Path(callsign)) = path else {
-        return (StatusCode::BAD_REQUEST, Json(json!({ "error": "the callsign is not UTF-8" })))
+        return (StatusCode::BAD_REQUEST, Json(json!({ "error": "the callsign is not valid UTF-8" })))
             .into_response();
     };
     let any_replica = query.is_some_and(|query| query.split('&').any(|pair| pair == "replica=any"));
     let overheard = || telemetry.overheard().leadership(&callsign).filter(|_| any_replica);
     let Some(found) = telemetry.fleets().leadership(&callsign).or_else(overheard) else {
-        let error = "no member of a fleet with this callsign runs here";
+        let error = "this process runs no member of a fleet with this callsign";
         return (StatusCode::NOT_FOUND, Json(json!({ "callsign": callsign, "error": error })))
             .into_response();
     };

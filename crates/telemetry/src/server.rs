@@ -35,7 +35,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum ServeError {
     /// An address cannot be listened on.
     #[error(
-        "cannot listen on {address} for {what}: {source}; choose another with {flag}, or 0 to switch it off"
+        "cannot listen on {address} for {what}: {source}; set another address with {flag}, or 0 to disable it"
     )]
     Bind {
         /// What would be served there.
@@ -61,7 +61,7 @@ pub(crate) async fn serve(listener: TcpListener, router: Router, stop: Cancellat
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "HTTP connection could not be accepted");
+                    tracing::warn!(%error, "cannot accept an HTTP connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
@@ -93,7 +93,7 @@ async fn connection(stream: TcpStream, router: Router, stop: CancellationToken) 
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "HTTP connection ended");
+        tracing::debug!(%error, "HTTP connection closed with an error");
     }
 }
 
@@ -102,6 +102,6 @@ async fn answer(router: Router, request: Request<Incoming>) -> Result<Response<B
     let answer = tower::ServiceExt::oneshot(router, request);
     match tokio::time::timeout(REQUEST_TIMEOUT, answer).await {
         Ok(response) => response,
-        Err(_) => Ok((StatusCode::SERVICE_UNAVAILABLE, "the answer took too long\n").into_response()),
+        Err(_) => Ok((StatusCode::SERVICE_UNAVAILABLE, "request timed out\n").into_response()),
     }
 }

@@ -52,7 +52,7 @@ const PROXY_HEADERS: [(&str, &[u8]); 2] = [("v1", b"PROXY "), ("v2", b"\r\n\r\n\
 const DRAIN_BYTES: u64 = 64 * 1024;
 
 /// Why a member may begin TLS and never finish it: its first packet is small, the next ones are not.
-const LOST_PACKETS: &str = "if that goes on, packets as large as a certificate do not get through: compare the MTU of both hosts and of what is between them";
+const LOST_PACKETS: &str = "if this persists, large packets are being dropped: check the MTU of both hosts and of the network between them";
 
 /// Serves one incoming connection to its end.
 pub(crate) async fn serve(
@@ -101,12 +101,17 @@ pub(crate) async fn serve(
 }
 
 fn silence(remote: SocketAddr) -> String {
-    format!("{remote} connected and said nothing for {} s: dropped", HANDSHAKE_TIMEOUT.as_secs())
+    format!(
+        "closed the connection from {remote}: timed out after {} s without receiving any data",
+        HANDSHAKE_TIMEOUT.as_secs()
+    )
 }
 
 fn unfinished(remote: SocketAddr) -> String {
     let limit = HANDSHAKE_TIMEOUT.as_secs();
-    format!("{remote} began TLS as a member does and did not finish it in {limit} s: dropped; {LOST_PACKETS}")
+    format!(
+        "closed the connection from {remote}: the TLS handshake of a member timed out after {limit} s; {LOST_PACKETS}"
+    )
 }
 
 /// A failed handshake. Without an explanation it is nothing to tell: a probe that connects and goes.
@@ -164,7 +169,7 @@ async fn tls_handshake(
                     explanation.reason = RefusalReason::Tls;
                 }
                 explanation.sentence.push_str(&format!(
-                    " (and it asked for another fleet than {}: compare spec.callsign on both sides)",
+                    " (the peer also asked for a fleet other than {}: compare spec.callsign on both sides)",
                     state.callsign
                 ));
             }
@@ -176,7 +181,7 @@ async fn tls_handshake(
 
 fn no_such_fleet(asked_for_a_fleet: bool) -> Explanation {
     let sentence =
-        "it asked for a fleet that has no member at this address: compare spec.callsign on both sides";
+        "the peer asked for a fleet that has no member at this address: compare spec.callsign on both sides";
     let reason = match asked_for_a_fleet {
         true => RefusalReason::Code(CloseCode::WrongCallsign),
         false => RefusalReason::Anonymous,
@@ -195,7 +200,8 @@ async fn refuse_proxy_header(routes: &Routes, mut tcp: CountedTcp) -> Result<Cou
     };
     let _ = tcp.write_all(&DECODE_ERROR).await;
     drain(tcp).await;
-    let sentence = format!("a load balancer put a header of the PROXY protocol ({version}) before TLS");
+    let sentence =
+        format!("a load balancer sent a PROXY protocol ({version}) header, which is not supported");
     let explanation = Some(Explanation { reason: RefusalReason::ProxyProtocol, sentence });
     Err(Refused { endpoints: routes.all(), explanation })
 }
@@ -212,7 +218,9 @@ fn failed(error: &io::Error, own: Option<&CertificateInfo>, asked_for_a_fleet: b
     if is_anonymous(error, asked_for_a_fleet) {
         explanation.reason = RefusalReason::Anonymous;
     } else if is_broken(error) {
-        explanation.sentence.push_str(&format!(", as a member that had begun it; {LOST_PACKETS}"));
+        explanation
+            .sentence
+            .push_str(&format!(" (it had started the handshake as a member); {LOST_PACKETS}"));
     }
     explanation
 }
@@ -252,7 +260,7 @@ async fn carry(
         () = arrival.answered.cancelled() => {}
         () = sleep_until(deadline) => {
             let limit = HANDSHAKE_TIMEOUT.as_secs();
-            let sentence = format!("{} finished TLS and said no Hello in {limit} s: dropped", arrival.remote);
+            let sentence = format!("closed the connection from {}: TLS succeeded, but the peer's Hello message timed out after {limit} s", arrival.remote);
             return arrival.refused(RefusalReason::Handshake, None, sentence);
         }
     }
@@ -284,10 +292,10 @@ impl Arrival {
     /// an end without a reason is nothing to tell people.
     fn went_away(&self, error: &io::Error) {
         let Explanation { reason, sentence } = explain(error, Some(&self.state.tls.load().info));
-        let sentence = format!("{} went away: {sentence}", self.remote);
+        let sentence = format!("{} disconnected: {sentence}", self.remote);
         if has_gone(error) {
             self.state.shared.counters.handshake(false, reason.as_str());
-            return debug!(sentence, "no link");
+            return debug!(sentence, "peer disconnected before opening a link");
         }
         self.refused(reason, None, sentence);
     }
@@ -309,9 +317,10 @@ impl Arrival {
         let name = proven.then(|| hello.member.clone());
         if let Some(reception) = &state.reception {
             let (code, sentence) = match reception::answer(&**reception, state, &self.peer, &hello) {
-                Ok(()) => {
-                    (CloseCode::Standby, format!("fleet {} is starting here: dial again", hello.callsign))
-                }
+                Ok(()) => (
+                    CloseCode::Standby,
+                    format!("fleet {} is still starting on the witness: retry shortly", hello.callsign),
+                ),
                 // The reception logs and counts its own refusals.
                 Err((CloseCode::Full, sentence)) => (CloseCode::Full, sentence),
                 Err((code, sentence)) => {
@@ -343,7 +352,7 @@ impl Arrival {
                 run(state, &handle, &mut inbound, false).await;
             }
             Err(code) => {
-                let sentence = format!("{} takes no more links ({})", state.member, code.as_str());
+                let sentence = format!("{} is not accepting more links ({})", state.member, code.as_str());
                 self.refuse(&outbox, &mut inbound, code, sentence, name).await;
             }
         }
@@ -388,7 +397,7 @@ impl Fleet for LinkService {
 
     async fn link(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::LinkStream>, Status> {
         if self.0.taken.swap(true, Relaxed) {
-            return Err(Status::resource_exhausted("one link per connection"));
+            return Err(Status::resource_exhausted("only one link is allowed per connection"));
         }
         let outbox = Outbox::new(self.0.state.shared.counters.clone());
         let frames = OutboxStream(outbox.clone()).map(Ok).boxed();

@@ -32,7 +32,7 @@ use crate::tls::{Explanation, PeerCertificate, Usage, explain, explain_dial};
 /// Dials once and, if a link comes of it, carries it to its end.
 pub(crate) async fn dial(state: Arc<EndpointState>, address: PeerAddress) {
     let Ok(permit) = state.dials.clone().try_acquire_owned() else {
-        let failure = Failure::unanswered("too many attempts to dial are under way".into());
+        let failure = Failure::unanswered("too many connection attempts are in progress".into());
         return report(&state, address, failure).await;
     };
     let attempt = tokio::select! {
@@ -99,7 +99,7 @@ async fn report(state: &EndpointState, address: PeerAddress, failure: Failure) {
     let (reason, refusal) = (failure.sentence, failure.refusal.as_ref().map(|(label, _)| *label));
     match failure.refusal {
         Some((label, peer)) => {
-            let sentence = format!("no link to {address}: {reason}");
+            let sentence = format!("cannot connect to {address}: {reason}");
             state.refused(LinkRefusal {
                 remote: failure.remote,
                 peer,
@@ -127,7 +127,7 @@ async fn report_absent(state: &EndpointState, address: PeerAddress) {
     let code = CloseCode::WrongCallsign;
     let failure =
         if state.is_settled() { ConnectFailure::Rejected(code) } else { ConnectFailure::Unanswered };
-    let reason = format!("it has no member of fleet {}", state.callsign);
+    let reason = format!("the peer runs no member of fleet {}", state.callsign);
     let failed =
         LinkEvent::ConnectFailed { address, failure, reason, refusal: Some(RefusalReason::Code(code)) };
     let _ = state.events.send(failed).await;
@@ -146,7 +146,7 @@ async fn open(state: &Arc<EndpointState>, address: &PeerAddress) -> Result<Open,
         Ok(result) => result,
         Err(_) => {
             let sentence = format!(
-                "{remote} took the connection and said no Hello in {} s",
+                "{remote} accepted the connection, but the handshake timed out after {} s",
                 HANDSHAKE_TIMEOUT.as_secs()
             );
             Err(Failure::tls(Explanation { reason: RefusalReason::Handshake, sentence }, remote))
@@ -158,8 +158,9 @@ async fn open(state: &Arc<EndpointState>, address: &PeerAddress) -> Result<Open,
 }
 
 async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAddr) -> Result<Open, Failure> {
-    let name = ServerName::try_from(state.server_name.clone())
-        .map_err(|e| Failure::unanswered(format!("cannot name the fleet to the peer: {e}")))?;
+    let name = ServerName::try_from(state.server_name.clone()).map_err(|e| {
+        Failure::unanswered(format!("cannot derive a TLS server name from the callsign: {e}"))
+    })?;
     let connector = TlsConnector::from(state.tls.load().client.clone());
     let tls = connector
         .connect(name, CountedTcp::new(tcp, state.shared.counters.clone()))
@@ -186,7 +187,9 @@ async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAdd
         .authority(state.server_name.as_str())
         .path_and_query("/")
         .build()
-        .map_err(|e| Failure::unanswered(format!("cannot name the fleet to the peer: {e}")))?;
+        .map_err(|e| {
+            Failure::unanswered(format!("cannot derive a TLS server name from the callsign: {e}"))
+        })?;
     let mut client =
         FleetClient::with_origin(OneConnection(sender), origin).max_decoding_message_size(MAX_FRAME_BYTES);
     let inbound = client.link(OutboxStream(outbox.clone())).await;
@@ -194,14 +197,19 @@ async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAdd
     let hello = match first_frame(state, &mut inbound).await {
         First::Hello(hello) => hello,
         First::Close(close) => {
-            return Err(Failure::rejected(close.code, format!("it says: {}", close.sentence), remote));
+            return Err(Failure::rejected(
+                close.code,
+                format!("the peer refused the link: {}", close.sentence),
+                remote,
+            ));
         }
         First::Broken(sentence) => {
             return Err(refuse(&outbox, &mut inbound, CloseCode::ProtocolError, sentence, remote).await);
         }
         First::Ended(status) => {
-            let ended =
-                status.unwrap_or_else(|| tonic::Status::unavailable("it ended the stream without a Hello"));
+            let ended = status.unwrap_or_else(|| {
+                tonic::Status::unavailable("the peer closed the stream without a Hello message")
+            });
             return Err(Failure::tls(cause(state, &failure, &ended), remote));
         }
     };
@@ -215,7 +223,7 @@ async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAdd
     match state.register(&hello, peer, Usage::Server, outbox.clone()) {
         Ok(handle) => Ok(Open { handle, hello, inbound, _connection: connection }),
         Err(code) => {
-            let sentence = format!("{} takes no more links ({})", state.member, code.as_str());
+            let sentence = format!("{} is not accepting more links ({})", state.member, code.as_str());
             Err(refuse(&outbox, &mut inbound, code, sentence, remote).await)
         }
     }
@@ -239,7 +247,7 @@ fn cause(state: &EndpointState, slot: &FailureSlot, error: &dyn std::error::Erro
     match slot.take() {
         Some(below) => explain(&below, Some(&state.tls.load().info)),
         None => {
-            let sentence = format!("it speaks TLS but does not link: {error}");
+            let sentence = format!("TLS succeeded, but the peer did not open a Flagship link: {error}");
             Explanation { reason: RefusalReason::Handshake, sentence }
         }
     }

@@ -84,26 +84,26 @@ impl LinkHandle {
 
 /// What a replica says that waits for its member's replica lease.
 pub(crate) const STANDBY_SENTENCE: &str =
-    "this replica waits; another one of the same cluster acts: dial again";
+    "this daemon replica is on standby: retry to reach the cluster's active replica";
 
 /// What a Close says when the node closes a link.
 fn sentence(code: CloseCode) -> &'static str {
     match code {
-        CloseCode::WrongCallsign => "this member belongs to another fleet",
+        CloseCode::WrongCallsign => "the two members belong to different fleets: compare spec.callsign",
         CloseCode::NameInUse => {
-            "another process with your name is alive: give one of the two another metadata.name"
+            "another running process uses the same member name: change metadata.name of one of them"
         }
-        CloseCode::IdentityMismatch => "your certificate is for another member",
-        CloseCode::ProtocolTooOld => "no protocol version in common: update the older daemon",
-        CloseCode::Full => "this member takes no more links",
+        CloseCode::IdentityMismatch => "the certificate was issued for another member",
+        CloseCode::ProtocolTooOld => "no common protocol version: upgrade the older daemon",
+        CloseCode::Full => "the member has reached its limit of links",
         CloseCode::ShuttingDown => "the daemon is shutting down",
-        CloseCode::Duplicate => "another link between us stays",
-        CloseCode::Leaving => "this member leaves, or its settings changed",
-        CloseCode::ProtocolError => "the protocol was broken",
-        CloseCode::CertificateRevoked => "your certificate is no longer trusted",
-        CloseCode::Stale => "nothing fresh was heard for too long",
+        CloseCode::Duplicate => "the two members already have another link",
+        CloseCode::Leaving => "the member is leaving the fleet, or its settings changed",
+        CloseCode::ProtocolError => "peer protocol violation",
+        CloseCode::CertificateRevoked => "the certificate is no longer trusted",
+        CloseCode::Stale => "heartbeats timed out",
         CloseCode::Standby => STANDBY_SENTENCE,
-        CloseCode::Unneeded => "neither of us observes the other any more",
+        CloseCode::Unneeded => "the link is no longer needed: neither member monitors the other",
     }
 }
 
@@ -251,7 +251,7 @@ impl EndpointState {
         let links: Vec<_> = self.table().links.values().cloned().collect();
         for handle in links.iter().filter(|handle| !self.trusts(handle)) {
             let sentence = format!(
-                "the certificate of {} is no longer trusted: its authority was removed from ca.crt, or crl.pem revokes it",
+                "the certificate of {} is no longer trusted: its CA was removed from ca.crt, or crl.pem revokes it",
                 handle.member
             );
             handle.force(CloseCode::CertificateRevoked, sentence);
@@ -308,7 +308,7 @@ pub(crate) fn refused_for_all(
 ) {
     counters.handshake(false, reason.as_str());
     if endpoints.is_empty() {
-        warn!(%remote, reason = reason.as_str(), sentence, "connection refused");
+        warn!(%remote, reason = reason.as_str(), sentence, "rejected an incoming connection");
     }
     for endpoint in endpoints {
         let sentence = sentence.to_owned();
@@ -341,7 +341,7 @@ impl Links for EndpointLinks {
         let Some(handle) = self.0.table().links.get(&link).cloned() else { return };
         if message.protocol(&self.0.member) > handle.protocol {
             self.0.shared.counters.unspoken.fetch_add(1, Relaxed);
-            debug!(peer = %handle.member, "a message that the peer's build does not know was not sent");
+            debug!(peer = %handle.member, "skipped a message that the peer's version does not support");
             if let Some(reply) = message.unsupported_reply() {
                 // If the queue is full, the request is repeated.
                 let _ =
@@ -351,11 +351,14 @@ impl Links for EndpointLinks {
         }
         let Some(frame) = message_frame(&message) else {
             self.0.shared.counters.oversized.fetch_add(1, Relaxed);
-            warn!(peer = %handle.member, "a message does not fit into a frame and was dropped");
+            warn!(peer = %handle.member, "dropped a message that exceeds the maximum frame size");
             return;
         };
         if handle.outbox.push(frame, Instant::now()) == Pushed::StayedFull {
-            let sentence = format!("{} did not read for too long: its queue stayed full", handle.member);
+            let sentence = format!(
+                "the send queue to {} stayed full for too long: the peer is not reading",
+                handle.member
+            );
             handle.force(CloseCode::Stale, sentence);
         }
     }

@@ -170,7 +170,7 @@ impl Listener {
                     for address in closed {
                         match self.accept_on(address, port) {
                             Ok(socket) => sockets.push(socket),
-                            Err(error) => warn!(%error, ?address, port, "another process took this address"),
+                            Err(error) => warn!(%error, ?address, port, "cannot listen on this address again; another process may have taken it"),
                         }
                     }
                 })?;
@@ -243,18 +243,19 @@ async fn accept(
         let (tcp, remote) = match accepted {
             Ok((tcp, remote)) => (tcp, SocketAddr::new(remote.ip().to_canonical(), remote.port())),
             Err(error) => {
-                warn!(%error, "cannot accept a connection");
+                warn!(%error, "cannot accept a peer connection");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
         if let Err(error) = prepare(&tcp) {
-            debug!(%remote, %error, "the connection went away at once");
+            debug!(%remote, %error, "the connection closed immediately after it was accepted");
             continue;
         }
         let Ok(permit) = handshakes.clone().try_acquire_owned() else {
-            let sentence =
-                format!("refused a connection from {remote}: {MAX_HANDSHAKES} handshakes are under way");
+            let sentence = format!(
+                "refused a connection from {remote}: the limit of {MAX_HANDSHAKES} concurrent handshakes is reached"
+            );
             refused_for_all(&routes.all(), &counters, remote, RefusalReason::Handshake, &sentence);
             continue;
         };

@@ -36,7 +36,8 @@ pub(crate) fn answer(
     }
     check_peer(state, peer, hello, callsign).map_err(|refusal| (refusal.code, refusal.sentence))?;
     if *member == state.member {
-        let sentence = format!("{member} is the name of the witness: each cluster needs a name of its own");
+        let sentence =
+            format!("the cluster name {member} is also the witness's name: give each a unique name");
         return Err((CloseCode::IdentityMismatch, sentence));
     }
     reception.request(callsign, member).map_err(|sentence| (CloseCode::Full, sentence))

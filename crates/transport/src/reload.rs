@@ -76,7 +76,7 @@ async fn adopt(state: &EndpointState, material: TlsMaterial) {
     info!(callsign = %state.callsign, member = %state.member, fingerprint, authorities = material.info.authorities,
         "certificates reloaded");
     if let Some(problem) = &material.unsigned {
-        state.warn("unsigned", None, format!("{problem}; peers may refuse this member"));
+        state.warn("unsigned", None, format!("{problem}; peers may reject this member's certificate"));
     }
     state.tls.store(Arc::new(material));
     state.drop_untrusted();
@@ -88,5 +88,5 @@ async fn adopt(state: &EndpointState, material: TlsMaterial) {
 
 /// Also met in the middle of a change of files; then the next look succeeds.
 fn kept(state: &EndpointState, error: &TlsError) {
-    state.warn("reload", None, format!("{error}; the certificates loaded earlier stay in use"));
+    state.warn("reload", None, format!("{error}; still using the previously loaded certificates"));
 }

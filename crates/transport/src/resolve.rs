@@ -88,12 +88,12 @@ async fn resolve_and_connect(address: &PeerAddress) -> Result<TcpStream, TcpFail
     Err(match (unanswered, refused) {
         (None, Some(sentence)) => TcpFailure::Refused(sentence),
         (Some(sentence), _) => TcpFailure::Unanswered(sentence),
-        (None, None) => TcpFailure::Unanswered(format!("{} has no address", address.host())),
+        (None, None) => TcpFailure::Unanswered(format!("DNS returned no address for {}", address.host())),
     })
 }
 
 fn refusal(address: SocketAddr) -> String {
-    format!("{address} refuses connections: no daemon listens there")
+    format!("connection refused by {address}: no daemon is listening there")
 }
 
 async fn resolve(address: &PeerAddress) -> Result<Vec<SocketAddr>, String> {
@@ -104,9 +104,10 @@ async fn resolve(address: &PeerAddress) -> Result<Vec<SocketAddr>, String> {
     match timeout(CONNECT_TIMEOUT, lookup_host((host, address.port()))).await {
         Ok(Ok(addresses)) => Ok(addresses.take(MAX_ADDRESSES_PER_NAME).collect()),
         Ok(Err(e)) => Err(format!("cannot resolve {host}: {e}: correct spec.fleet or the DNS record")),
-        Err(_) => {
-            Err(format!("cannot resolve {host}: no answer from DNS in {} s", CONNECT_TIMEOUT.as_secs()))
-        }
+        Err(_) => Err(format!(
+            "cannot resolve {host}: the DNS lookup timed out after {} s",
+            CONNECT_TIMEOUT.as_secs()
+        )),
     }
 }
 
@@ -115,8 +116,9 @@ async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.connect(address).await
     });
-    let no_answer =
-        || io::Error::new(io::ErrorKind::TimedOut, format!("no answer in {} s", CONNECT_TIMEOUT.as_secs()));
+    let no_answer = || {
+        io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {} s", CONNECT_TIMEOUT.as_secs()))
+    };
     let stream = timeout(CONNECT_TIMEOUT, attempts).await.map_err(|_| no_answer())??;
     // On one host the kernel may pick the dialled port as the source port and connect the socket to itself:
     // nothing listens there.

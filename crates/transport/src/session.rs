@@ -45,7 +45,7 @@ pub(crate) fn check_peer(
     if !hello.speaks_our_protocol() {
         let (min, max) = (hello.protocol_min, hello.protocol_max);
         let sentence = format!(
-            "{name} speaks protocol {min} to {max}, {} speaks {} to {}: update the older daemon",
+            "{name} supports protocol versions {min} to {max}, but {} supports {} to {}: upgrade the older daemon",
             state.member,
             flagship_wire::PROTOCOL_MIN,
             flagship_wire::PROTOCOL_MAX
@@ -54,7 +54,7 @@ pub(crate) fn check_peer(
     }
     if hello.callsign != *fleet {
         let sentence = format!(
-            "{name} belongs to fleet {}, {} to fleet {}: check spec.callsign and spec.fleet",
+            "{name} belongs to fleet {}, but {} belongs to fleet {}: check spec.callsign and spec.fleet",
             hello.callsign, state.member, state.callsign
         );
         return refuse(CloseCode::WrongCallsign, sentence);
@@ -62,7 +62,7 @@ pub(crate) fn check_peer(
     match peer.leaf.trust_domain_for(&hello.callsign, name) {
         None => {
             let sentence = format!(
-                "it says it is {name} of fleet {}, its certificate is for {}: mount the certificate of {name}",
+                "member {name} of fleet {} presented a certificate for {}: mount the certificate of {name}",
                 hello.callsign,
                 peer.leaf.names()
             );
@@ -70,13 +70,16 @@ pub(crate) fn check_peer(
         }
         Some(theirs) if *theirs != state.tls.load().info.trust_domain => {
             let ours = &state.tls.load().info.trust_domain;
-            let sentence = format!("the certificate of {name} is of trust domain {theirs}, not {ours}");
+            let sentence = format!(
+                "the certificate of {name} is in trust domain {theirs}, not {ours}: issue all certificates \
+                 of a fleet in one trust domain"
+            );
             return refuse(CloseCode::IdentityMismatch, sentence);
         }
         Some(_) => {}
     }
     if hello.instance == state.shared.instance && *name == state.member {
-        let sentence = format!("{name} dialled itself");
+        let sentence = format!("{name} connected to its own address");
         return Err(HelloRefusal { code: CloseCode::IdentityMismatch, sentence, ourselves: true });
     }
     Ok(())
@@ -96,7 +99,9 @@ pub(crate) async fn first_frame(state: &EndpointState, inbound: &mut Streaming<F
     match next(state, inbound, None).await {
         Next::Frame(Incoming::Hello(hello)) => First::Hello(hello),
         Next::Frame(Incoming::Close(close)) => First::Close(close),
-        Next::Frame(Incoming::Message(_)) => First::Broken("its first frame is no Hello".into()),
+        Next::Frame(Incoming::Message(_)) => {
+            First::Broken("protocol error: the first frame was not a Hello message".into())
+        }
         Next::Broken(sentence) => First::Broken(sentence),
         Next::Ended(status) => First::Ended(status),
     }
@@ -118,15 +123,15 @@ async fn next(state: &EndpointState, inbound: &mut Streaming<Frame>, sender: Opt
             };
             match read {
                 Ok(incoming) => Next::Frame(incoming),
-                Err(e) => Next::Broken(format!("it sent a frame that is refused: {e}")),
+                Err(e) => Next::Broken(format!("protocol error: invalid frame: {e}")),
             }
         }
         Ok(None) => Next::Ended(None),
         Err(status) if status.code() == Code::OutOfRange => {
-            Next::Broken(format!("it sent a frame of more than {} bytes", flagship_wire::MAX_FRAME_BYTES))
+            Next::Broken(format!("protocol error: a frame exceeds {} bytes", flagship_wire::MAX_FRAME_BYTES))
         }
         Err(status) if status.message().contains("failed to decode Protobuf message") => {
-            Next::Broken(format!("it sent bytes that are no frame: {}", status.message()))
+            Next::Broken(format!("protocol error: cannot decode a frame: {}", status.message()))
         }
         Err(status) => Next::Ended(Some(status)),
     }
@@ -143,7 +148,7 @@ pub(crate) async fn announce(
     if handle.peer.expired(SystemTime::now()) {
         let grace = flagship_types::format_duration(state.shared.options.expired_certificate_grace);
         let sentence = format!(
-            "the certificate of {} has expired: it is let in until {grace} after that; {}",
+            "the certificate of {} has expired and is accepted only for a grace period of {grace} after expiry; {}",
             handle.member,
             renewal(state.callsign.as_str(), &handle.member, None)
         );
@@ -221,7 +226,9 @@ async fn receive(state: &EndpointState, handle: &LinkHandle, inbound: &mut Strea
         let message = match next {
             Next::Frame(Incoming::Message(message)) => message,
             Next::Frame(Incoming::Close(close)) => return Ended::ByPeer(close.code),
-            Next::Frame(Incoming::Hello(_)) => return Ended::Broken("it said Hello twice".into()),
+            Next::Frame(Incoming::Hello(_)) => {
+                return Ended::Broken("protocol error: a second Hello message was sent".into());
+            }
             Next::Broken(sentence) => return Ended::Broken(sentence),
             Next::Ended(_) => return Ended::Lost,
         };
@@ -231,7 +238,7 @@ async fn receive(state: &EndpointState, handle: &LinkHandle, inbound: &mut Strea
         tokio::select! {
             () = handle.ending.cancelled() => return Ended::ByUs,
             sent = state.events.send(event) => if sent.is_err() {
-                handle.outbox.close(CloseCode::ShuttingDown, "the member has ended".into());
+                handle.outbox.close(CloseCode::ShuttingDown, "the member has stopped".into());
                 return Ended::ByUs;
             },
         }

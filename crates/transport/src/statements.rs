@@ -67,7 +67,8 @@ fn is_vouched(
             counters.statements_refused.fetch_add(1, Relaxed);
             let kind = kind.as_str();
             let sentence = format!(
-                "{peer} sent this member the {kind} of {owner}, which is not believed: {why}; both certificates, ca.crt and crl.pem of this member, and the clocks tell who is wrong"
+                "ignoring an unverifiable membership {kind} attributed to {owner} and received from {peer}: \
+                 {why}; check the certificates and clocks of both, and this member's ca.crt and crl.pem"
             );
             // Once an hour for each peer: whose statements it sends is up to it.
             state.warn("statement", Some(peer.clone()), sentence);

@@ -72,7 +72,7 @@ pub enum AttachError {
     },
     /// Another member of the fleet is served by this process.
     #[error(
-        "this daemon serves member {present} of fleet {callsign} already: one member per callsign and daemon"
+        "this daemon already runs member {present} of fleet {callsign}, and can run only one member per fleet"
     )]
     CallsignTaken {
         /// The fleet.
@@ -85,15 +85,15 @@ pub enum AttachError {
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            "another process has this port; choose another spec.port (a witness: --listen)"
+            "another process is using this port; choose another spec.port (for a witness, --listen)"
         }
         io::ErrorKind::AddrNotAvailable => {
-            "this host does not have that address; correct spec.address (a witness: --listen) or leave it empty"
+            "this host does not have that address; correct spec.address (for a witness, --listen) or leave it empty"
         }
         io::ErrorKind::PermissionDenied => {
-            "ports below 1024 need a privilege; choose a higher spec.port (a witness: --listen)"
+            "ports below 1024 require privileges; choose a higher spec.port (for a witness, --listen)"
         }
-        _ => "correct spec.address and spec.port (a witness: --listen)",
+        _ => "correct spec.address and spec.port (for a witness, --listen)",
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     /// Nothing there.
-    #[error("address is empty: write an IPv4 or IPv6 address or a DNS name, with or without :port")]
+    #[error("the address is empty: use an IP address or a DNS name, optionally with :port")]
     Empty,
     /// Port not a number from 1 to 65535.
     #[error("port {0:?} is not a number from 1 to 65535")]
@@ -24,10 +24,10 @@ fn host_advice(host: &str) -> String {
             format!("is a URL: remove {scheme}:// and any path, and write HOST or HOST:PORT")
         }
         None if host.contains('/') => {
-            format!("{host:?} has a path or a prefix length: remove the / and what follows")
+            format!("{host:?} has a path or a prefix length: remove the / and everything after it")
         }
         None if host.contains([',', ';']) => {
-            format!("{host:?} is not one address: write each as an entry of its own")
+            format!("{host:?} contains several addresses: list each as a separate entry")
         }
         None => format!(
             "{host:?} is neither an IPv4 or IPv6 address nor a DNS name (an IPv6 address with a port is written \
@@ -162,7 +162,7 @@ mod tests {
                 "is a URL: remove grpc:// and any path, and write HOST or HOST:PORT",
             ),
             ("10.0.0.1:9990/", "remove the /"),
-            ("a:1, b:1", "an entry of its own"),
+            ("a:1, b:1", "a separate entry"),
         ] {
             let error = PeerAddress::parse(text, 1).unwrap_err().to_string();
             assert!(error.contains(advice) && !error.contains("password"), "{error}");

@@ -10,10 +10,12 @@ use crate::{Callsign, MemberName, NameError};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// Not of the form that members have.
-    #[error("{0:?} is not spiffe://<trust-domain>/fleet/<callsign>/member/<name>")]
+    #[error(
+        "{0:?} is not a member identity of the form spiffe://<trust-domain>/fleet/<callsign>/member/<name>"
+    )]
     Form(String),
     /// A character that a trust domain must not have.
-    #[error("trust domain {0:?}: 1 to 255 lower-case letters, digits, '-', '.' and '_' are allowed")]
+    #[error("invalid trust domain {0:?}: use 1 to 255 lower-case letters, digits, '-', '.' and '_'")]
     TrustDomain(String),
     /// The callsign or the member's name.
     #[error("{uri:?}: {source}")]

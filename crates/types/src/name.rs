@@ -7,7 +7,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name is empty.
-    #[error("{what} is empty: give it 1 to {max} characters")]
+    #[error("{what} is empty: use 1 to {max} characters")]
     Empty {
         /// Which name.
         what: &'static str,
@@ -15,7 +15,7 @@ pub enum NameError {
         max: usize,
     },
     /// The name is longer than allowed.
-    #[error("{what} has {len} bytes: at most {max} are allowed")]
+    #[error("{what} is {len} bytes long: at most {max} are allowed")]
     TooLong {
         /// Which name.
         what: &'static str,
@@ -25,7 +25,7 @@ pub enum NameError {
         max: usize,
     },
     /// The name holds a character that is not allowed.
-    #[error("{what} holds {found:?}: {expected}")]
+    #[error("{what} contains the invalid character {found:?}: {expected}")]
     Character {
         /// Which name.
         what: &'static str,
@@ -50,7 +50,7 @@ impl MemberName {
         let what = "member name";
         check_length(what, name, Self::MAX_BYTES)?;
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '.';
-        let expected = "a Kubernetes name has lower-case letters, digits, '-' and '.', and begins and ends with a letter or digit";
+        let expected = "use lower-case letters, digits, '-' and '.', with a letter or digit at both ends";
         let edge = [name.chars().next(), name.chars().next_back()];
         let bad_edge = edge.into_iter().flatten().find(|c| !c.is_ascii_lowercase() && !c.is_ascii_digit());
         match name.chars().find(|c| !allowed(*c)).or(bad_edge) {
@@ -86,7 +86,7 @@ impl Callsign {
         // '/' would make the identity URI in a certificate ambiguous; '%', '?' and '#' would need escaping there.
         match callsign.chars().find(|c| c.is_control() || c.is_whitespace() || "/%?#".contains(*c)) {
             Some(found) => {
-                let expected = "white space, control characters and / % ? # are not allowed";
+                let expected = "whitespace, control characters and / % ? # are not allowed";
                 Err(NameError::Character { what, found, expected })
             }
             None => Ok(Self(callsign.into())),

@@ -45,25 +45,25 @@ impl WritePermit {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// This member does not hold the lead that the write needs.
-    #[error("not permitted now: this member does not hold the lead")]
+    #[error("write not permitted: this member is not the leader")]
     NotLeading,
     /// This member leads, so its payload stays: the stop that asks was called off.
-    #[error("not permitted now: this member leads: its payload stays")]
+    #[error("write not permitted: this member is the leader, so its payload must keep running")]
     Leading,
     /// It is not known yet whether this member leads.
-    #[error("not permitted now: it is not settled yet who leads")]
+    #[error("write not permitted: the leader is not known yet")]
     Unsettled,
     /// The node does not answer: shutting down, or its machine was paused.
-    #[error("not permitted now: the node does not answer")]
+    #[error("write not permitted: this member's election task is not responding (shutting down or frozen)")]
     NodeGone,
     /// Something else than the election stands in the way.
-    #[error("not permitted now: {0}")]
+    #[error("write not permitted: {0}")]
     Refused(String),
     /// The permit lapsed before the request could be sent.
-    #[error("the permit lapsed before the request could be sent: this process was held up")]
+    #[error("write not sent: this process was delayed, and its leadership check expired first")]
     Lapsed,
     /// The permit is for another term than the work at hand.
-    #[error("the work belongs to term {work}, the permit to term {permit}")]
+    #[error("write not permitted: it was planned in election term {work}, but the current term is {permit}")]
     OtherTerm {
         /// Of the plan.
         work: Term,

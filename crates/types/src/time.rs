@@ -65,7 +65,7 @@ impl fmt::Debug for Instant {
 
 /// Why a duration was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a duration: write it as in Kubernetes, for example 500ms, 3s, 1m30s or 1h")]
+#[error("{0:?} is not a valid duration: use a value such as 500ms, 3s, 1m30s or 1h")]
 pub struct DurationError(String);
 
 /// Reads a duration as Kubernetes writes it (Go's form): `500ms`, `3s`, `1m30s`, `1.5h`, `0`. Not negative.

@@ -30,6 +30,7 @@ impl TlsNames {
 
     /// What to do about a bad certificate, if `flagship pki` did not make it: one of that would not be trusted.
     pub fn advice(self) -> Option<&'static str> {
-        (self != Self::SECRET).then_some("SPIRE renews it: look at its agent, and at what writes these files")
+        (self != Self::SECRET)
+            .then_some("SPIRE should renew it: check the SPIRE agent and the helper that writes these files")
     }
 }

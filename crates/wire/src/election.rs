@@ -13,18 +13,18 @@ use crate::{DecodeError, pb, preflight};
 /// Why a leader does not give its lead to a member that asks for it, as the sentence that travels and that people read.
 pub fn handover_refusal(because: &NotNow) -> &str {
     match because {
-        NotNow::Unsure => "the leader is not sure of its own lead yet",
-        NotNow::ApiAway => "the leader cannot reach its API server, so it cannot stop its payload",
-        NotNow::Paused => "an operator paused the fleet",
-        NotNow::Suspended => "the leader's object is suspended (spec.suspend)",
-        NotNow::Chosen => "an operator moved the lead here, and rank does not move it back",
+        NotNow::Unsure => "the leader has not confirmed its own leadership yet",
+        NotNow::ApiAway => "the leader's API server is unreachable, so it cannot stop its payload",
+        NotNow::Paused => "an administrator paused the fleet",
+        NotNow::Suspended => "the leader's MultiCluster is suspended (spec.suspend)",
+        NotNow::Chosen => "an administrator chose the current leader, which disables failback by rank",
         NotNow::Manual => "failback is Manual",
-        NotNow::Unfit => "the leader does not see the asking member as a healthy candidate",
-        NotNow::NotBetter => "the asking member does not have the higher rank",
+        NotNow::Unfit => "the leader does not consider the requesting member a healthy candidate",
+        NotNow::NotBetter => "the requesting member does not outrank the leader",
         NotNow::Unfenced => {
-            "an earlier leader could not stop its payload, and the asking member has no hook that fences"
+            "a previous leader could not stop its payload, and the requesting member has no fencing hook"
         }
-        NotNow::Revision => "the current revision of the payload is not known to serve",
+        NotNow::Revision => "the current payload revision has not been seen serving yet",
         NotNow::TooSoon => "the last handover failed",
         NotNow::Said(sentence) => sentence,
     }
@@ -358,7 +358,7 @@ fn lasting(field: &'static str, ms: u64, default: Duration) -> Result<Duration, 
 fn voters(mode: Mode, names: &[String]) -> Result<Vec<MemberName>, DecodeError> {
     let field = "config.voters";
     if mode == Mode::Quorum && names.is_empty() {
-        let message = format!("is empty, in mode Quorum 1 to {} names are expected", FleetConfig::MAX_VOTERS);
+        let message = format!("is empty, but Quorum mode needs 1 to {} voters", FleetConfig::MAX_VOTERS);
         return Err(DecodeError::new(field, message));
     }
     if names.len() > FleetConfig::MAX_VOTERS {
@@ -368,7 +368,7 @@ fn voters(mode: Mode, names: &[String]) -> Result<Vec<MemberName>, DecodeError> 
     let voters = names.iter().map(|name| member(field, name)).collect::<Result<Vec<_>, _>>()?;
     match voters.is_sorted_by(|a, b| a < b) {
         true => Ok(voters),
-        false => Err(DecodeError::new(field, "is not sorted, or has a name twice")),
+        false => Err(DecodeError::new(field, "is not sorted, or contains a duplicate name")),
     }
 }
 

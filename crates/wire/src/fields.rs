@@ -18,7 +18,7 @@ pub(crate) fn address(field: &'static str, text: &str) -> Result<PeerAddress, De
     // A sender always writes the port; zero as the default makes an address without one an error.
     let address = PeerAddress::parse(text, 0).map_err(|e| DecodeError::new(field, e.to_string()))?;
     if address.port() == 0 {
-        return Err(DecodeError::new(field, "has no port: host:port was expected"));
+        return Err(DecodeError::new(field, "has no port, expected host:port"));
     }
     Ok(address)
 }
@@ -65,5 +65,5 @@ fn bounded(field: &'static str, duration: Duration) -> Result<Duration, DecodeEr
 
 #[cold]
 fn too_long(field: &'static str, duration: Duration) -> DecodeError {
-    DecodeError::new(field, format!("{} s is longer than a week", duration.as_secs()))
+    DecodeError::new(field, format!("{} s exceeds the limit of one week", duration.as_secs()))
 }

@@ -111,14 +111,17 @@ pub(crate) fn to_message(
 
 fn to_digest(digest: &pb::Digest) -> Result<Message, DecodeError> {
     let bits = u8::try_from(digest.bits).ok().filter(|bits| *bits <= MAX_DIGEST_BITS).ok_or_else(|| {
-        DecodeError::new("digest.bits", format!("is {}, at most {MAX_DIGEST_BITS}", digest.bits))
+        DecodeError::new("digest.bits", format!("is {}, above the limit of {MAX_DIGEST_BITS}", digest.bits))
     })?;
     let (count, most) = (digest.buckets.len(), 1_u32 << bits);
     if count > most as usize {
-        return Err(DecodeError::new("digest.buckets", format!("has {count} entries, at most {most}")));
+        return Err(DecodeError::new(
+            "digest.buckets",
+            format!("has {count} entries, above the limit of {most}"),
+        ));
     }
     if digest.hashes.len() != count {
-        let problem = format!("has {} entries, not {count} as buckets", digest.hashes.len());
+        let problem = format!("has {} entries, but there are {count} buckets", digest.hashes.len());
         return Err(DecodeError::new("digest.hashes", problem));
     }
     let bucket = |(number, hash): (&u32, &u32)| {
@@ -127,7 +130,7 @@ fn to_digest(digest: &pb::Digest) -> Result<Message, DecodeError> {
     };
     let buckets = digest.buckets.iter().zip(&digest.hashes).map(bucket).collect::<Option<_>>();
     let buckets = buckets.ok_or_else(|| {
-        DecodeError::new("digest.buckets", format!("names a bucket that is not below {most}"))
+        DecodeError::new("digest.buckets", format!("contains a bucket number that is not below {most}"))
     })?;
     Ok(Message::Digest { bits, answer: digest.answer, buckets })
 }
@@ -139,7 +142,7 @@ fn from_addresses(
     if count > MAX_ADDRESSES {
         return Err(DecodeError::new(
             "addresses.members",
-            format!("has {count} entries, at most {MAX_ADDRESSES}"),
+            format!("has {count} entries, above the limit of {MAX_ADDRESSES}"),
         ));
     }
     let entry = |entry: &pb::MemberAddress| {
@@ -307,7 +310,7 @@ impl TryFrom<pb::Metadata> for Metadata {
         if len > MAX_METADATA_BYTES {
             return Err(DecodeError::new(
                 "metadata",
-                format!("has {len} bytes, at most {MAX_METADATA_BYTES}"),
+                format!("has {len} bytes, above the limit of {MAX_METADATA_BYTES}"),
             ));
         }
         let health = metadata.health.unwrap_or_default();

@@ -87,7 +87,9 @@ fn read_accusation(bytes: &[u8]) -> Result<pb::Accusation, DecodeError> {
 
 fn at_most(field: &'static str, bytes: &[u8], most: usize) -> Result<(), DecodeError> {
     match bytes.len() {
-        len if len > most => Err(DecodeError::new(field, format!("has {len} bytes, at most {most}"))),
+        len if len > most => {
+            Err(DecodeError::new(field, format!("has {len} bytes, above the limit of {most}")))
+        }
         _ => Ok(()),
     }
 }
@@ -191,7 +193,8 @@ pub(crate) fn to_delta(delta: pb::Delta, sender: Option<&MemberName>) -> Result<
     let count = delta.records.len() + delta.accusations.len();
     if count > MAX_STATEMENTS {
         let field = if delta.records.len() > MAX_STATEMENTS { "delta.records" } else { "delta.accusations" };
-        let problem = format!("brings the statements to {count}, at most {MAX_STATEMENTS}");
+        let problem =
+            format!("brings the number of statements to {count}, above the limit of {MAX_STATEMENTS}");
         return Err(DecodeError::new(field, problem));
     }
     let accusation = |accusation| to_accusation(accusation, sender);

@@ -202,7 +202,7 @@ fn a_quorum_that_nobody_votes_in_is_refused() {
     };
     let refused = announced(Mode::Quorum, Vec::new()).unwrap_err();
     assert_eq!(refused.field, "config.voters");
-    assert_eq!(refused.problem, "is empty, in mode Quorum 1 to 9 names are expected");
+    assert_eq!(refused.problem, "is empty, but Quorum mode needs 1 to 9 voters");
     assert!(announced(Mode::Quorum, vec![name("newyork")]).is_ok());
     assert!(announced(Mode::Availability, Vec::new()).is_ok());
 }

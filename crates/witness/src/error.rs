@@ -11,10 +11,12 @@ use crate::format::FormatError;
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
     /// The directory is not there. Nothing was changed: one that is made anew would hide that a volume is not mounted.
-    #[error("--state-dir {dir}: there is no such directory. For a new witness make it: mkdir -m 700 {dir}; if there was one, its volume is not mounted", dir = .0.display())]
+    #[error("--state-dir {dir} does not exist. If this witness has run before, mount its volume; for a new \
+         witness, create the directory: mkdir -m 700 {dir}", dir = .0.display())]
     NoDirectory(PathBuf),
     /// Another process uses it. Nothing was changed.
-    #[error("--state-dir {}: another flagship witness uses it. Two processes with one record could vote twice: end the other one, or give this one a directory of its own", .0.display())]
+    #[error("--state-dir {} is locked by another flagship witness, and sharing it could cause double votes: \
+         stop the other process, or use a separate directory", .0.display())]
     InUse(PathBuf),
     /// The system refused. The record in the file is the one from before, or the new one.
     #[error("cannot {action} {}: {source}{}", path.display(), advice(source, path))]
@@ -27,7 +29,10 @@ pub enum StateError {
         source: io::Error,
     },
     /// There is a record that cannot be believed. Nothing was changed.
-    #[error("{name} {problem}. A witness that may have forgotten what it voted must not vote. Move the file away (mv {name} {name}.bad) and start again; then this witness votes when every other voter has told it what it knows, or when you vouch for it (--admit, docs/witness.md). Do not put back an older copy: it has forgotten the votes since", name = file.display())]
+    #[error("{name} {problem}. The witness cannot vote safely without its voting record. Move the file aside \
+         (mv {name} {name}.bad) and restart; the witness votes again once it has fetched the records of all \
+         other voters, or once you admit it (--admit, docs/witness.md). Do not restore an older copy: it \
+         lacks the later votes", name = file.display())]
     Unreadable {
         /// Which file.
         file: PathBuf,
@@ -35,7 +40,7 @@ pub enum StateError {
         problem: FormatError,
     },
     /// The record is that of another fleet. Nothing was changed.
-    #[error("{} is the record of fleet {found}, not of {callsign}: files of the state directory must not be renamed; move it back", file.display())]
+    #[error("{} is the voting record of fleet {found}, not of {callsign}: restore the file's original name", file.display())]
     OtherFleet {
         /// Which file.
         file: PathBuf,
@@ -45,7 +50,8 @@ pub enum StateError {
         callsign: Callsign,
     },
     /// The record is that of another member of the fleet. Nothing was changed.
-    #[error("{} is the record of member {found}, and this witness is {member}: a record stays with its member. Use the certificate of {found} (or --name {found}); if {found} is no voter any more, move the file away", file.display())]
+    #[error("{} is the voting record of member {found}, but this witness is {member}: use the certificate of \
+         {found} (or --name {found}); if {found} is no longer a voter, move the file aside", file.display())]
     OtherMember {
         /// Which file.
         file: PathBuf,
@@ -67,12 +73,13 @@ impl StateError {
 fn advice(error: &io::Error, path: &Path) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => format!(
-            ": {} and its directory must belong to the user that the witness runs as (systemd: StateDirectory=, Kubernetes: fsGroup)",
+            ": {} and its directory must be owned by the user that runs the witness (systemd: \
+             StateDirectory=, Kubernetes: fsGroup)",
             path.display()
         ),
         io::ErrorKind::ReadOnlyFilesystem => ": the state directory must be writable".into(),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            ": free some space, a record takes a few KiB".into()
+            ": free some disk space (a voting record needs a few KiB)".into()
         }
         _ => String::new(),
     }

@@ -131,7 +131,7 @@ impl FleetFile {
         }
         let text = memory
             .to_text()
-            .map_err(|error| StateError::io("encode the record for", &self.path)(error.into()))?;
+            .map_err(|error| StateError::io("encode the voting record for", &self.path)(error.into()))?;
         // Later writes have it too, whatever becomes of this one: it may be in the file already.
         kept.memory = Some(memory.clone());
         kept.durable = None;

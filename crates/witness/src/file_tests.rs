@@ -111,13 +111,13 @@ fn a_record_stays_with_its_fleet_and_member() {
     file.begin(&name("witness"), 1).unwrap();
     let error = file.begin(&name("other"), 1).unwrap_err();
     assert!(matches!(error, StateError::OtherMember { .. }), "{error}");
-    assert!(error.to_string().contains("record of member witness, and this witness is other"), "{error}");
+    assert!(error.to_string().contains("record of member witness, but this witness is other"), "{error}");
     drop(file);
     let (path, renamed) = (dir.path().join("fleet-federation.json"), dir.path().join("fleet-empire.json"));
     fs::rename(path, renamed).unwrap();
     let state_dir = Arc::new(StateDir::open(dir.path()).unwrap());
     let error = FleetFile::open(state_dir, fleet("empire")).unwrap_err();
-    assert!(error.to_string().contains("the record of fleet federation, not of empire"), "{error}");
+    assert!(error.to_string().contains("the voting record of fleet federation, not of empire"), "{error}");
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn a_directory_serves_one_process() {
     let first = StateDir::open(dir.path()).unwrap();
     let error = StateDir::open(dir.path()).unwrap_err();
     assert!(matches!(error, StateError::InUse(_)), "{error}");
-    assert!(error.to_string().contains("could vote twice"), "{error}");
+    assert!(error.to_string().contains("double votes"), "{error}");
     drop(first);
     StateDir::open(dir.path()).unwrap();
 }
@@ -136,7 +136,7 @@ fn a_directory_that_is_not_there_is_not_made() {
     let dir = tempfile::tempdir().unwrap();
     let missing = dir.path().join("volume");
     let error = StateDir::open(&missing).unwrap_err();
-    assert!(error.to_string().contains("its volume is not mounted"), "{error}");
+    assert!(error.to_string().contains("mount its volume"), "{error}");
     assert!(!missing.exists());
 }
 
@@ -205,5 +205,5 @@ fn a_directory_of_somebody_else_is_refused_with_what_to_do() {
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     let expected = format!("said: cannot open {}/flagship.lock: Permission denied", dir.path().display());
-    assert!(said.contains(&expected) && said.contains("must belong to the user"), "{said}\n{output:?}");
+    assert!(said.contains(&expected) && said.contains("must be owned by the user"), "{said}\n{output:?}");
 }

@@ -44,16 +44,18 @@ pub enum FormatError {
     #[error("is empty")]
     Empty,
     /// More than any record.
-    #[error("is longer than {MAX_BYTES} bytes, which no record is")]
+    #[error("is too large for a voting record (more than {MAX_BYTES} bytes)")]
     TooLong,
     /// Not JSON, cut off, or other fields than expected.
-    #[error("is damaged: {0}")]
+    #[error("is corrupt: {0}")]
     Damaged(String),
     /// Something in it is not as it was written.
-    #[error("is damaged: its checksum is that of another content")]
+    #[error("is corrupt: checksum mismatch")]
     Checksum,
     /// Of a later version.
-    #[error("was written by a later flagship (format {0}, this one knows {FORMAT}): run that version again")]
+    #[error(
+        "was written by a newer version of flagship (format {0}; this version reads format {FORMAT}): run the newer version"
+    )]
     Later(u64),
 }
 

@@ -113,7 +113,7 @@ impl Table {
     fn refuse(&mut self, cluster: &MemberName, cause: String) -> String {
         let is_counted = self.refused.len() < MAX_COUNTED || self.refused.contains_key(cluster.as_str());
         *self.refused.entry(if is_counted { cluster.as_str() } else { OTHERS }.into()).or_default() += 1;
-        self.teller.tell_trouble(&format!("refused a fleet of cluster {cluster}: {cause}"));
+        self.teller.tell_trouble(&format!("refused to serve a fleet for cluster {cluster}: {cause}"));
         cause
     }
 }
@@ -134,7 +134,8 @@ impl Intake {
     pub fn request(&self, fleet: &Callsign, cluster: &MemberName) -> Result<(), String> {
         let (mut table, limit) = (self.table(), self.0.settings.max_fleets);
         if !fleet.is_scoped() {
-            return Err(table.refuse(cluster, "only fleets NAMESPACE/NAME are taken on request".into()));
+            return Err(table
+                .refuse(cluster, "the witness accepts only fleets named NAMESPACE/NAME on request".into()));
         }
         let is_full = table.fleets.len() >= limit;
         match table.fleets.get_mut(fleet) {
@@ -159,9 +160,9 @@ impl Intake {
         let count = table.fleets.len();
         match count.saturating_mul(100) >= limit.saturating_mul(WARN_AT_PERCENT) {
             true => {
-                warn!(%fleet, %cluster, "taking a new fleet: {count} of at most {limit}{}", table.heaviest());
+                warn!(%fleet, %cluster, "serving a new fleet ({count} of at most {limit}{})", table.heaviest());
             }
-            false => info!(%fleet, %cluster, "taking a new fleet: {count} of at most {limit}"),
+            false => info!(%fleet, %cluster, "serving a new fleet ({count} of at most {limit})"),
         }
         Ok(())
     }
@@ -226,8 +227,8 @@ impl Intake {
             return;
         }
         match blocking(move || file.remove()).await {
-            Ok(()) => info!("this fleet is gone: its record was deleted"),
-            Err(error) => warn!(error, "this fleet is gone, and its record stays"),
+            Ok(()) => info!("the fleet no longer exists; deleted its voting record"),
+            Err(error) => warn!(error, "the fleet no longer exists, but its voting record cannot be deleted"),
         }
         self.table().fleets.remove(&callsign);
     }
@@ -239,10 +240,15 @@ impl Intake {
             let (dir, fleet) = (Arc::clone(&self.0.dir), callsign.clone());
             let opened = blocking(move || FleetFile::open(dir, fleet)).await;
             // A damaged record is never deleted: a person decides.
-            self.set_trouble(callsign, opened.is_err().then_some("it cannot read its record; see its log"));
+            self.set_trouble(
+                callsign,
+                opened.is_err().then_some("its voting record is unreadable; see the witness's log"),
+            );
             match opened {
                 Ok(file) => return Arc::new(file),
-                Err(error) => teller.tell_trouble(&format!("fleet {callsign} has no witness here: {error}")),
+                Err(error) => {
+                    teller.tell_trouble(&format!("the witness cannot serve fleet {callsign}: {error}"))
+                }
             }
             sleep(RETRY).await;
         }

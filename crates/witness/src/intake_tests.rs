@@ -126,7 +126,7 @@ async fn a_damaged_record_holds_up_its_own_fleet_only() {
     let witness = Process::start(dir.path(), 2);
     witness.request("blog/web", "east").unwrap();
     assert_eq!(witness.fleets().await, ["blog/web"]);
-    assert!(witness.request("shop/web", "east").unwrap_err().contains("cannot read its record"));
+    assert!(witness.request("shop/web", "east").unwrap_err().contains("voting record is unreadable"));
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "{");
     std::fs::remove_file(file).unwrap();
     assert!(witness.fleets().await.contains(&"shop/web".to_owned()));

@@ -75,7 +75,7 @@ pub struct Settings {
 #[derive(Debug, thiserror::Error)]
 pub enum WitnessError {
     /// A task failed in a way that is a mistake in this program.
-    #[error("the task of a fleet ended badly: {0}")]
+    #[error("internal error: a fleet's task crashed: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
 
@@ -202,7 +202,7 @@ impl Seat {
                     }
                 }
                 Err(sentence) => self.teller.tell_trouble(&format!(
-                    "fleet {} has no witness here: {sentence}. It is tried again every {}",
+                    "the witness cannot serve fleet {}: {sentence}. Retrying every {}",
                     self.fleet.callsign,
                     flagship_types::format_duration(RETRY)
                 )),
@@ -230,7 +230,7 @@ impl Seat {
                 if self.may_vote_at_once(&start) {
                     node.tell(Command::Election(ElectionInput::Admit(member.clone()))).await;
                 }
-                info!(%member, epoch = %start.epoch, record = start.restored.record.is_some(), "this witness takes part");
+                info!(%member, epoch = %start.epoch, record = start.restored.record.is_some(), "witness started for this fleet");
                 Ok(Running {
                     node,
                     events,
@@ -258,17 +258,23 @@ impl Seat {
         let (callsign, begun) = (&self.fleet.callsign, start.begun.0);
         match self.fleet.admit {
             Some(admitted) if admitted == begun => {
-                warn!(begun, "this witness does not know what it voted, and an operator vouches for it");
+                warn!(
+                    begun,
+                    "voting without a record of earlier votes, because an administrator passed --admit"
+                );
                 return true;
             }
             Some(admitted) => {
-                warn!("--admit {callsign}={admitted} is about another record than this one, {begun}");
+                warn!(
+                    "ignoring --admit {callsign}={admitted}: the current voting record has the number {begun}"
+                );
             }
             None => {}
         }
         info!(
-            "no record of votes yet: it votes when every other voter has told what it knows. If one of them is gone for \
-             good, and no vote was lost here that counts, start it with --admit {callsign}={begun}"
+            "this witness has no voting record yet, so it votes only after fetching the records of all \
+             other voters. If a voter is permanently lost and no earlier vote of this witness still counts, \
+             restart with --admit {callsign}={begun}"
         );
         false
     }
@@ -283,12 +289,14 @@ impl Seat {
         match (names.pop(), names.as_slice()) {
             (Some(name), []) => Ok(name),
             (None, _) => Err(format!(
-                "there is no certificate for it. DIR being where the fleet's ca.key is kept: flagship pki add-member --fleet {callsign} --member witness --out DIR; then copy DIR/witness/* to the directory given with --tls-dir, or to {callsign}/witness/ in it"
+                "no certificate found for this fleet. Issue one: flagship pki add-member --fleet {callsign} \
+                 --member witness --out DIR; DIR is the directory with the fleet's ca.key. Then copy \
+                 DIR/witness/* to --tls-dir, or to {callsign}/witness/ under it"
             )),
             (Some(last), others) => {
                 let names: Vec<_> = others.iter().chain([&last]).map(MemberName::as_str).collect();
                 Err(format!(
-                    "its certificates are for {}: say which with --name {callsign}=NAME",
+                    "found certificates for {}: choose one with --name {callsign}=NAME",
                     names.join(" and ")
                 ))
             }
@@ -369,7 +377,9 @@ impl Seat {
     fn event(&mut self, event: Result<NodeEvent, RecvError>, running: &Running) {
         match event {
             Ok(event) => self.teller.tell(&event, &running.node.snapshot().member),
-            Err(RecvError::Lagged(lost)) => warn!(lost, "some of what happened is not in this log"),
+            Err(RecvError::Lagged(lost)) => {
+                warn!(lost, "some events were not logged because their queue overflowed")
+            }
             // The node's end is seen on its task.
             Err(RecvError::Closed) => {}
         }
@@ -420,7 +430,7 @@ impl Seat {
                 running.remembered = peers;
             }
             Err(error) => {
-                warn!(error, "cannot store who is in the fleet; it is tried again");
+                warn!(error, "cannot persist the fleet's member list; retrying");
                 running.remember_at = Some(Instant::now() + WRITE_AGAIN);
             }
         }
@@ -430,7 +440,7 @@ impl Seat {
         match outcome {
             Outcome::Stopped | Outcome::Gone => self.close(AWAY_GRACE, &mut running).await,
             Outcome::Renamed => self.close(REJOIN_GRACE, &mut running).await,
-            Outcome::Ended => warn!("the node ended unexpectedly; it is started again"),
+            Outcome::Ended => warn!("the fleet's election task stopped unexpectedly; restarting it"),
         }
         while let Ok(event) = running.events.try_recv() {
             self.event(Ok(event), &running);
@@ -441,7 +451,7 @@ impl Seat {
         running.node.tell(Command::Away(grace)).await;
         running.node.tell(Command::Shutdown).await;
         if timeout(CLOSE_TIMEOUT, &mut running.ended).await.is_err() {
-            warn!("the node did not end in time; it is left behind");
+            warn!("timed out waiting for the fleet's election task to stop; aborting it");
             running.ended.abort();
         }
     }

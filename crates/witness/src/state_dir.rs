@@ -51,7 +51,7 @@ impl StateDir {
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
-                info!(file = %entry.path().display(), "removing what an earlier process did not finish writing");
+                info!(file = %entry.path().display(), "removing an incomplete file left by an earlier process");
                 fs::remove_file(entry.path())?;
             }
         }
@@ -94,7 +94,7 @@ impl StateDir {
         let mut unfinished = tempfile::Builder::new()
             .prefix(UNFINISHED)
             .tempfile_in(&self.path)
-            .map_err(StateError::io("make a file in", &self.path))?;
+            .map_err(StateError::io("create a file in", &self.path))?;
         let write = unfinished.write_all(content).and_then(|()| unfinished.as_file().sync_all());
         write.map_err(StateError::io("write", unfinished.path()))?;
         unfinished.persist(file).map_err(|error| StateError::io("replace", file)(error.error))?;
@@ -109,7 +109,7 @@ impl Drop for StateDir {
     /// descriptor between fork and exec.
     fn drop(&mut self) {
         if let Err(error) = self.lock.unlock() {
-            warn!(%error, path = %self.path.display(), "the state directory's lock goes with this process only");
+            warn!(%error, path = %self.path.display(), "cannot unlock the state directory; the lock is released when this process exits");
         }
     }
 }

@@ -65,14 +65,14 @@ fn sentence(event: &NodeEvent, own: &MemberName) -> Option<(bool, String)> {
         NodeEvent::NameInUse => (
             true,
             format!(
-                "another process that calls itself {own} is alive in this fleet: this one says nothing until it is gone"
+                "another process in this fleet is also named {own}: this witness does not vote until that process stops"
             ),
         ),
         NodeEvent::Froze(missed) => {
-            (true, format!("this process did not run for {}", format_duration(*missed)))
+            (true, format!("this process was frozen for {}", format_duration(*missed)))
         }
         NodeEvent::StoreFailed(error) => {
-            (true, format!("cannot store what must be durable, so this witness does not vote: {error}"))
+            (true, format!("cannot persist the voting record, so this witness does not vote: {error}"))
         }
     })
 }
@@ -86,16 +86,16 @@ fn of_member(
     Some(match (from, to) {
         (_, State::Down) => {
             let how = match evidence {
-                Some(Evidence::Exit) => "its process ended while its host lives",
-                Some(Evidence::Silence) | None => "nothing is heard of it",
+                Some(Evidence::Exit) => "its process exited (its host is still reachable)",
+                Some(Evidence::Silence) | None => "it is unreachable (heartbeats timed out)",
             };
             (true, format!("{member} is down: {how}"))
         }
         (_, State::Left) => (false, format!("{member} left the fleet")),
-        (_, State::Away) => (false, format!("{member} announced an absence, as for a restart")),
-        (Some(State::Down), State::Alive) => (false, format!("{member} is back")),
+        (_, State::Away) => (false, format!("{member} announced a temporary absence, such as a restart")),
+        (Some(State::Down), State::Alive) => (false, format!("{member} is reachable again")),
         (Some(State::Left), State::Alive) => {
-            (false, format!("{member} is a member again; it had left, or been forgotten"))
+            (false, format!("{member} rejoined the fleet after leaving or being forgotten"))
         }
         (None, State::Alive) => (false, format!("{member} joined the fleet")),
         (_, State::Alive | State::Suspect) => return None,
@@ -105,13 +105,13 @@ fn of_member(
 fn of_election(event: &ElectionEvent) -> Option<(bool, String)> {
     Some(match event {
         ElectionEvent::LeaderChanged { leader: Some(leader), term } => {
-            (false, format!("{leader} leads under term {term}"))
+            (false, format!("{leader} is the leader in term {term}"))
         }
         ElectionEvent::LeaderChanged { leader: None, term } => {
-            (false, format!("nobody leads; the last term known is {term}"))
+            (false, format!("the fleet has no leader; the last known term is {term}"))
         }
         ElectionEvent::ConfigAdopted(config) => {
-            (false, format!("fleet configuration {} is in force here", config.version))
+            (false, format!("adopted fleet configuration version {}", config.version))
         }
         _ => return None,
     })
@@ -143,10 +143,10 @@ mod tests {
         let down = event(Some(State::Suspect), State::Down, Some(Evidence::Exit));
         assert_eq!(
             sentence(&down, &own),
-            Some((true, "newyork is down: its process ended while its host lives".into()))
+            Some((true, "newyork is down: its process exited (its host is still reachable)".into()))
         );
         assert_eq!(sentence(&event(Some(State::Alive), State::Suspect, None), &own), None);
-        let back = "newyork is a member again; it had left, or been forgotten";
+        let back = "newyork rejoined the fleet after leaving or being forgotten";
         assert_eq!(sentence(&event(Some(State::Left), State::Alive, None), &own), Some((false, back.into())));
         assert_eq!(
             sentence(&event(None, State::Alive, None), &own),

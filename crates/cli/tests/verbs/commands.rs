@@ -28,7 +28,7 @@ async fn certificates_from_nothing_to_shown() {
     );
     let again = flagship(&make).await.unwrap_err();
     assert_eq!(again.exit, Exit::Failure);
-    assert!(again.message.contains("exists already"), "{}", again.message);
+    assert!(again.message.contains("already exists"), "{}", again.message);
     assert_eq!(flagship(&["pki", "show", text(&out)]).await.unwrap(), Exit::Success);
 
     let add = |fleet| ["pki", "add-member", "--fleet", fleet, "--member", "paris", "--out", text(&out)];
@@ -52,7 +52,7 @@ async fn cluster_certificates_are_issued_renewed_and_shown() {
     let (ca, secret) = (read("ca.crt"), read("east/secret.yaml"));
     assert!(secret.contains("name: flagship-cluster-tls"));
     for verb in ["init-clusters", "add-cluster"] {
-        assert!(pki(verb, &out, &[]).await.unwrap_err().message.contains("exists already"));
+        assert!(pki(verb, &out, &[]).await.unwrap_err().message.contains("already exists"));
     }
     pki("add-cluster", &out, &["--force"]).await.unwrap();
     assert!(read("east/ca.crt") == ca && read("east/secret.yaml") != secret);
@@ -60,7 +60,13 @@ async fn cluster_certificates_are_issued_renewed_and_shown() {
     assert!(exit == Exit::Success && shown.contains("spiffe://example.com/cluster/east"), "{shown}");
 
     flagship(&make_certificates(text(&of_fleet))).await.unwrap();
-    assert!(pki("add-cluster", &of_fleet, &[]).await.unwrap_err().message.contains("no CA for clusters"));
+    assert!(
+        pki("add-cluster", &of_fleet, &[])
+            .await
+            .unwrap_err()
+            .message
+            .contains("not a CA for cluster identities")
+    );
 }
 
 #[tokio::test]
@@ -70,11 +76,15 @@ async fn certificate_commands_that_cannot_work_say_what_to_do() {
     let add = ["pki", "add-member", "--fleet", "f", "--member", "paris", "--out", text(&nothing)];
     let error = flagship(&add).await.unwrap_err();
     assert_eq!(error.exit, Exit::NotFound);
-    assert!(error.message.contains("A new authority would not get paris into it"), "{}", error.message);
+    assert!(
+        error.message.contains("The fleet would reject paris with a certificate from a new CA"),
+        "{}",
+        error.message
+    );
     let error = flagship(&["pki", "show", text(&nothing)]).await.unwrap_err();
     assert_eq!(error.exit, Exit::NotFound);
     let twice = ["pki", "init", "--fleet", "f", "--member", "a", "--member", "a", "--out", text(&nothing)];
-    assert!(flagship(&twice).await.unwrap_err().message.contains("named twice"));
+    assert!(flagship(&twice).await.unwrap_err().message.contains("listed twice"));
     let garbage = dir.path().join("x.crt");
     std::fs::write(&garbage, [0xff, 0, 1]).unwrap();
     assert_eq!(flagship(&["pki", "show", text(&garbage)]).await.unwrap_err().exit, Exit::Failure);

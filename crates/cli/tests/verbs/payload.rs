@@ -48,7 +48,7 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
     let wrong = [
         (
             "kind: ConfigMap\napiVersion: v1\nmetadata:\n\tname: a\n",
-            "FILE, document 1, line 4, column 2: a tab stands where only spaces may stand: indent with spaces",
+            "FILE, document 1, line 4, column 2: tabs are not allowed here: indent with spaces",
         ),
         (
             "{apiVersion: v1, kind: Deployment, metadata: {name: a}}",
@@ -60,18 +60,18 @@ async fn the_usual_mistakes_are_named_with_their_place_and_a_way_out() {
         ),
         (
             "{apiVersion: apps/v1, kind: Deplyoment, metadata: {name: a}}",
-            "no kind Deplyoment in apps/v1: correct kind and apiVersion",
+            "no kind Deplyoment in apps/v1: correct the kind and apiVersion",
         ),
         ("{apiVersion: v1, kind: ConfigMap, metadata: {nmae: a}}", "the ConfigMap has no metadata.name"),
-        ("{apiVersion: v1, kind: ConfigMap, metadata: {name: 2024}}", "write it as a text (quote a number)"),
-        ("{apiVersion: batch/v1, kind: Job, metadata: {generateName: a-}}", "give it a metadata.name"),
+        ("{apiVersion: v1, kind: ConfigMap, metadata: {name: 2024}}", "set it to a string (quote numbers)"),
+        ("{apiVersion: batch/v1, kind: Job, metadata: {generateName: a-}}", "set metadata.name"),
         (
             &format!("{PAGES}---{PAGES}"),
-            "document 2 (line 6): ConfigMap default/pages is there already, in FILE, document 1",
+            "document 2 (line 6): ConfigMap default/pages is already defined in FILE, document 1",
         ),
         (
             "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: one}}\n---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: two}}",
-            "ConfigMap one/a is not in the MultiCluster's namespace default: remove its namespace, or start flagship with --allow-cross-namespace",
+            "ConfigMap one/a is not in the MultiCluster's namespace default: remove its metadata.namespace, or start the daemon with --allow-cross-namespace",
         ),
         ("{apiVersion: v1, kind: Namespace, metadata: {name: a}}", "is cluster-scoped"),
         (
@@ -233,7 +233,7 @@ async fn a_multiclusters_payload_is_read_with_what_lies_beside_it() {
     assert_eq!((exit, text.as_str()), (Exit::Success, expected));
     let (exit, text) = of_file("lint", &beside.replace("key: all}\n  - c", "key: al}\n  - c"), &[]).await;
     assert_eq!(exit, Exit::Failure);
-    assert!(text.contains("Secret shop/more has no key \"al\" (it has: all)"), "{text}");
+    assert!(text.contains("Secret shop/more has no key \"al\" (found: all)"), "{text}");
 }
 
 #[tokio::test]

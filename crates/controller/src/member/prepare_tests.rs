@@ -132,9 +132,11 @@ async fn a_damaged_record_stalls_the_member_until_somebody_mends_it() {
     }
     let stall = session.stall.clone().unwrap();
     assert_eq!(stall.reason, "DamagedStatus");
-    for part in
-        ["status.configuration.leaseDuration: \"3 s\" is not a duration", "kubectl patch", FORGET_RECORD]
-    {
+    for part in [
+        "status.configuration.leaseDuration: \"3 s\" is not a valid duration",
+        "kubectl patch",
+        FORGET_RECORD,
+    ] {
         assert!(stall.message.contains(part), "{}", stall.message);
     }
     assert!(

@@ -76,7 +76,7 @@ async fn what_cannot_be_looked_at_is_said_for_each() {
     let mut seen = bench.seen.clone();
     let closed = seen.wait_for(|gates| gates.closed().is_some()).await.unwrap().closed().unwrap();
     assert!(closed.contains("--allow-cross-namespace") && closed.contains("namespace default"), "{closed}");
-    assert!(closed.contains("spec.health.gates[1]: this cluster serves no kind Gadget in v1"), "{closed}");
+    assert!(closed.contains("spec.health.gates[1]: this cluster has no kind Gadget in v1"), "{closed}");
     assert!(!closed.contains("gates[2]"), "{closed}");
 }
 

@@ -122,7 +122,7 @@ impl Machine {
                 self.persist();
             }
             Output::Send { to, message } if self.is_anothers_vote(&message, now) => {
-                debug!(%to, ?message, "not sent: another process may vote as this member");
+                debug!(%to, ?message, "vote withheld: another process may be voting as this member");
                 self.votes_withheld += 1;
             }
             Output::Send { to, message } => {

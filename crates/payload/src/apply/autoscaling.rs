@@ -32,7 +32,7 @@ impl Cluster {
     /// The HorizontalPodAutoscaler in the cluster that scales this object.
     pub(crate) async fn hpa_of(&self, id: &ObjectId) -> Result<Option<HorizontalPodAutoscaler>, ApiError> {
         let (api, all) = (self.typed::<HorizontalPodAutoscaler>(&id.namespace), ListParams::default());
-        let hpas = self.ask(Verb::List, "the autoscalers", || api.list(&all)).await?;
+        let hpas = self.ask(Verb::List, "HorizontalPodAutoscalers", || api.list(&all)).await?;
         Ok(hpas.items.into_iter().find(|hpa| {
             let target = &hpa.spec.scale_target_ref;
             target.kind == id.kind && target.name == id.name
@@ -47,7 +47,7 @@ impl Cluster {
         spec.insert("replicas".into(), replicas.into());
         match self.dry_run(object, &sized, false).await {
             Err(error) if !error.is_transient() => {
-                tracing::warn!(object = %object.id, replicas, %error, "creating it at the manifest's size instead");
+                tracing::warn!(object = %object.id, replicas, %error, "cannot create the workload with its autoscaled replica count; using the manifest's");
             }
             _ => *body = sized,
         }

@@ -17,7 +17,7 @@ use crate::delete::aggregated_roles::is_recreated_role;
 use crate::inventory::progress::Progress;
 use crate::model::error::{ApiError, Failure, Failures, ObjectError};
 use crate::model::object::{ObjectId, annotation};
-use crate::model::retention::Stay;
+use crate::model::retention::holds_data;
 use crate::model::stage::Stage;
 use crate::plan::Plan;
 use crate::plan::in_flight::InFlight;
@@ -230,7 +230,9 @@ impl Cluster {
                     Some(_) if was_applied => Ok(keep().into()),
                     None if object.may_be_recreated() => Ok(Action::Recreate.into()),
                     stays => {
-                        Err(ObjectError::Immutable { field, holds_data: stays == Some(Stay::Data), error })
+                        // Never advise recreating what is kept, or what stores data.
+                        let holds_data = stays.is_some() || holds_data(&object.id.group_kind());
+                        Err(ObjectError::Immutable { field, holds_data, error })
                     }
                 };
             }

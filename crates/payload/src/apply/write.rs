@@ -288,12 +288,13 @@ impl Cluster {
             if begin.elapsed() > SETTLE.min(job.options.timeout) {
                 let why = match verdict.action {
                     Action::AwaitDeletion if object.id.kind == "PersistentVolumeClaim" => {
-                        "somebody deleted this claim, and its data goes with its last pod: copy it before that"
+                        "the existing PVC is being deleted, and its data may be lost when its last pod \
+                         ends: back up the data now"
                     }
                     Action::AwaitDeletion => {
-                        "the one before it is still being deleted: look at its finalizers"
+                        "the previous object of this name is still being deleted: check its finalizers"
                     }
-                    _ => "what it lives in, or what it names, is not there",
+                    _ => "its namespace, its CRD or an object that it refers to does not exist",
                 };
                 return Err(ObjectError::NotYet { why: why.into() });
             }
@@ -368,7 +369,7 @@ impl Cluster {
             });
             let Some(missing) = missing else { return Ok(()) };
             if begin.elapsed() > timeout {
-                let why = "its kind is not served although its CRD is established".into();
+                let why = "its CRD is established, but the API server does not serve the kind yet".into();
                 return Err(ApplyError::NotInTime {
                     what: missing.id.to_string(),
                     why,
@@ -421,7 +422,7 @@ fn announce(plan: &Plan, checked: &Checked, tracker: &Tracker) {
 fn volume_in_the_way(pending: &Result<Pending, DeleteError>, object: &PlannedObject) -> Option<ObjectError> {
     let why = match pending {
         Ok(pending) => format!(
-            "{} is still being deleted, and its volume is retained for it",
+            "{} is still being deleted, and its volume is retained until the PVC is recreated",
             pending.blocking(&object.id)?
         ),
         Err(error) => format!("cannot reserve retained volumes: {error}"),

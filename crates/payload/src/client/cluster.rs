@@ -327,7 +327,7 @@ impl Cluster {
 
     async fn read_catalog(&self) -> Result<Catalog, ApiError> {
         let discovery = || Discovery::new(self.client.clone()).run_aggregated();
-        let discovery = self.ask(Verb::Discover, "the served kinds", discovery).await?;
+        let discovery = self.ask(Verb::Discover, "API resources", discovery).await?;
         // The client library reads an answer in the older form as a list of no groups, and then whatever runs here would
         // count as gone. Every API server has the core group, under /api, and others, under /apis.
         if !discovery.has_group("") || discovery.groups().count() == 1 {
@@ -412,7 +412,7 @@ impl Cluster {
             selector.map_or_else(ListParams::default, |selector| ListParams::default().labels(selector));
         let what = match namespace {
             "" => resource.plural.clone(),
-            namespace => format!("{} in {namespace}", resource.plural),
+            namespace => format!("{} in namespace {namespace}", resource.plural),
         };
         let api = self.api(resource, namespace);
         Ok(self.ask(Verb::List, what, || api.list_metadata(&params)).await?.items)

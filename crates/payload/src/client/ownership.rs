@@ -67,13 +67,18 @@ pub(crate) fn is_own(entry: &ManagedFieldsEntry) -> bool {
     entry.manager.as_deref() == Some(FIELD_MANAGER) && entry.operation.as_deref() == Some("Apply")
 }
 
+/// An owner label as `NAMESPACE/NAME`. A namespace has no dot.
+fn owner_name(label: &str) -> String {
+    label.replacen('.', "/", 1)
+}
+
 /// The longest list of managers in a message.
 const MAX_MANAGERS: usize = 3;
 
 /// Who made an object that is not ours, with the words around it; empty if unknown.
 fn who(metadata: &ObjectMeta) -> String {
     if let Some(other) = owner(metadata) {
-        return format!(" (but by the MultiCluster {other})");
+        return format!(" (created by MultiCluster {})", owner_name(other));
     }
     let mut managers: Vec<&str> = managers(metadata).filter_map(|entry| entry.manager.as_deref()).collect();
     managers.sort_unstable();
@@ -81,7 +86,7 @@ fn who(metadata: &ObjectMeta) -> String {
     managers.truncate(MAX_MANAGERS);
     match managers.is_empty() {
         true => String::new(),
-        false => format!(" (but by {})", managers.join(", ")),
+        false => format!(" (managed by {})", managers.join(", ")),
     }
 }
 
@@ -94,6 +99,13 @@ impl Cluster {
     /// Whether another MultiCluster made it, or has taken it over.
     pub(crate) fn is_anothers(&self, metadata: &ObjectMeta, label: &str) -> bool {
         owner(metadata).is_some() && !self.made(metadata, label)
+    }
+
+    /// Names the other MultiCluster that owns it, if one does.
+    pub(crate) fn other_owner(&self, metadata: &ObjectMeta, label: &str) -> Option<String> {
+        let other = owner(metadata).filter(|_| self.is_anothers(metadata, label))?;
+        let place = if is_from_outside(metadata) == self.has_owners { " of another cluster" } else { "" };
+        Some(format!("MultiCluster {}{place}", owner_name(other)))
     }
 
     /// Whether the MultiCluster with this label may adopt an object that it did not create. What a deleted MultiCluster
@@ -110,9 +122,9 @@ impl Cluster {
         if let Some(other) = last_owner(metadata).filter(|other| !(is_outside && *other == label)) {
             let home = self.owners_cluster().filter(|_| is_outside);
             let by = match home.as_ref().unwrap_or(self).has_multicluster(other).await {
-                Ok(true) => format!("{BELONGS_TO}{other})"),
+                Ok(true) => format!("{BELONGS_TO}{})", owner_name(other)),
                 Err(error) if error.is_transient() => return Err(error.into()),
-                Err(error) => format!("{BELONGS_TO}{other}, which may still exist: {error})"),
+                Err(error) => format!("{BELONGS_TO}{}, which may still exist: {error})", owner_name(other)),
                 Ok(false) if force || (self.has_owners && !is_outside && manages(metadata)) => return Ok(()),
                 Ok(false) => who(metadata),
             };
@@ -286,7 +298,7 @@ mod tests {
         let other =
             json!({"labels": {"kube-vip.io/multicluster": "a.b"}, "managedFields": manager("flagship")});
         assert!(!ours(other.clone()));
-        assert_eq!(who(&metadata(other)), " (but by the MultiCluster a.b)");
+        assert_eq!(who(&metadata(other)), " (created by MultiCluster a/b)");
         assert_eq!(
             who(&metadata(json!({"managedFields": manager("kubectl-create")}))),
             " (but by kubectl-create)"

@@ -36,7 +36,8 @@ impl Cluster {
             namespace => self.typed::<PersistentVolumeClaim>(namespace),
         };
         let all = ListParams::default();
-        let claims = self.ask(Verb::List, format!("claims in {namespace}"), || api.list_metadata(&all));
+        let claims =
+            self.ask(Verb::List, format!("PVCs in namespace {namespace}"), || api.list_metadata(&all));
         Ok(claims.await?.items.into_iter().map(|claim: PartialObjectMeta<_>| claim.metadata).collect())
     }
 

@@ -25,7 +25,7 @@ pub enum SourceError {
         what: String,
     },
     /// It has no such key.
-    #[error("{path}: {what} has no key {key:?} (it has: {known}): add it, or correct the key")]
+    #[error("{path}: {what} has no key {key:?} (found: {known}): add it, or correct the key")]
     NoKey {
         /// The field that asks for it.
         path: String,
@@ -48,7 +48,7 @@ pub enum SourceError {
     },
     /// All sources together are too long.
     #[error(
-        "the payload's sources have more than {} MiB together, unpacked: split the payload over several MultiClusters",
+        "the payload's sources exceed {} MiB in total, uncompressed: split the payload across several MultiClusters",
         MAX_TOTAL_BYTES >> 20
     )]
     TooLong,

@@ -66,8 +66,7 @@ async fn what_cannot_be_a_payload_is_refused_by_name() {
         cluster().read_sources("default", sources).await.unwrap_err().to_string()
     };
     let image = refused(&[key(SourceKind::ConfigMap, "image")]).await;
-    let expected =
-        "spec.payloadFrom[0]: the value of \"image\" in ConfigMap default/one is no text: save it as UTF-8";
+    let expected = "spec.payloadFrom[0]: the value of \"image\" in ConfigMap default/one is neither text nor an intact gzip file: save it as UTF-8";
     assert!(image.starts_with(expected), "{image}");
     let large = key(SourceKind::ConfigMap, "large");
     assert_eq!(
@@ -75,5 +74,5 @@ async fn what_cannot_be_a_payload_is_refused_by_name() {
         Ok(1)
     );
     let together = refused(&[large.clone(), large]).await;
-    assert!(together.contains("more than 8 MiB together, unpacked"), "{together}");
+    assert!(together.contains("exceed 8 MiB in total, uncompressed"), "{together}");
 }

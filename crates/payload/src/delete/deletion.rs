@@ -81,7 +81,7 @@ struct ReadOnly;
 #[async_trait::async_trait]
 impl Permits for ReadOnly {
     async fn permit(&self, _: Purpose) -> Result<WritePermit, Denied> {
-        Err(Denied::Refused("a dry run writes nothing".into()))
+        Err(Denied::Refused("this is a dry run".into()))
     }
 
     fn now(&self) -> flagship_types::Instant {
@@ -227,7 +227,7 @@ impl Deletion<'_> {
             }
         };
         let (gone, grace) = self.cluster.hedge(delete).await?;
-        tracing::info!(object = %id, grace, gone, "deletion asked for");
+        tracing::info!(object = %id, grace, gone, "requested deletion");
         if let Some(grace) = grace.filter(|_| !gone) {
             self.note_endings(|endings| endings.asked(uid, grace));
         }
@@ -259,7 +259,7 @@ impl Deletion<'_> {
 
     /// Out of the inventory: it is ours, and stays as it is.
     pub(crate) fn let_stay(&self, id: &ObjectId, why: Stay) {
-        tracing::info!(object = %id, ?why, "it stays in the cluster");
+        tracing::info!(object = %id, ?why, "keeping the object in the cluster");
         self.tracker.send_modify(|progress| {
             progress.inventory.remove(id);
             progress.stayed.insert(id.clone(), why);
@@ -272,8 +272,8 @@ impl Deletion<'_> {
         // Held by a finalizer first: that is what a person can do something about.
         stuck.sort_by_key(|stuck| stuck.finalizers.is_empty());
         let sentence = stuck.first().map(|first| match stuck.len() {
-            1 => format!("{first} to be gone"),
-            count => format!("{first} and {} more to be gone", count - 1),
+            1 => format!("{first} to be deleted"),
+            count => format!("{first} and {} more to be deleted", count - 1),
         });
         self.tracker.send_if_modified(|progress| {
             let changed = progress.waiting_for != sentence;

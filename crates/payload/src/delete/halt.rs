@@ -110,7 +110,7 @@ impl Deletion<'_> {
             resources.retain(|id| !unprotected.holds_back(id));
         }
         if let Err(error) = &searched {
-            tracing::warn!(%error, "not deleting tracked resources until their workloads are known");
+            tracing::warn!(%error, "not deleting custom resources until their workloads have been found");
             resources = tracked.untracked(resources).await;
         }
         self.ask_once(&Vec::from_iter(&resources), owner).await;
@@ -132,7 +132,7 @@ impl Deletion<'_> {
         }
         for (id, asked) in concurrently(asks).await {
             if let Err(error) = asked {
-                tracing::warn!(object = %id, %error, "not deleted yet");
+                tracing::warn!(object = %id, %error, "cannot delete the object yet");
             }
         }
     }

@@ -52,12 +52,12 @@ impl Cluster {
             let address = addresses(&service).join(", ");
             match (look?, address.is_empty()) {
                 (Look::Stays(Stay::Data), true) => {
-                    effects.kept.push(format!("{id} (others have written keys)"));
+                    effects.kept.push(format!("{id} (it has keys written by other field managers)"));
                 }
                 (Look::Stays(Stay::Data), false) => effects.kept.push(format!("{id} (address {address})")),
                 (Look::Live(_), false) => {
                     let why = draws_traffic(&service).unwrap_or("it is annotated for deletion");
-                    effects.deleted.push(format!("{id} with the address {address} ({why})"));
+                    effects.deleted.push(format!("{id} with address {address} ({why})"));
                 }
                 _ => {}
             }

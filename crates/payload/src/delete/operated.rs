@@ -122,7 +122,7 @@ impl Operated {
                 Ok(Look::Gone) if !entry.uid.is_empty() => walk.add(&id, &entry.version, &entry.uid, None),
                 Ok(_) => {}
                 Err(error) => {
-                    tracing::debug!(object = %id, %error, "cannot tell yet whether its pods have to end");
+                    tracing::debug!(object = %id, %error, "cannot determine yet whether the object has pods to stop");
                     self.trouble = self.trouble.take().or(Some(error).filter(ApiError::is_transient));
                     self.unseen.push(id);
                 }

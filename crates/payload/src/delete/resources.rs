@@ -30,7 +30,7 @@ const COLLECTION: Duration = Duration::from_millis(200);
 const BELOW: Duration = Duration::from_secs(2);
 /// What the garbage collector takes off, once all that the object owns is gone.
 const BY_COLLECTOR: &str = "foregroundDeletion";
-const LEFT_BEHIND: &str = "it has workloads, and what made it has not deleted it";
+const LEFT_BEHIND: &str = "it has workloads, and its parent resource has not deleted it";
 
 /// An object that is still there after its deletion was asked for.
 struct Left<'a> {
@@ -235,7 +235,7 @@ impl Deletion<'_> {
             let recorded = ObjectMeta { uid: uid.filter(|uid| !uid.is_empty()), ..Default::default() };
             let metadata = left.live.as_ref().map_or(&recorded, |live| &live.metadata);
             let why = match metadata.uid {
-                None => Some("its uid is unknown".into()),
+                None => Some("its UID is unknown, so its pods cannot be found".into()),
                 Some(_) if left.is_left_behind() => Some(LEFT_BEHIND.into()),
                 Some(_) => self.cluster.runs_below(&Parent { id: left.id, metadata }).await,
             };

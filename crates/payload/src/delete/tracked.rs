@@ -109,7 +109,9 @@ impl<'a> Tracked<'a> {
                 Ok(Some((uid, tracking))) => walk.add(id, &entry.version, &uid, tracking),
                 Ok(None) => {}
                 Err(error) if is_worth_retrying(&id.group_kind(), &error) => trouble = Some(error),
-                Err(error) => tracing::warn!(%error, "cannot see whether this runs pods for the payload"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot determine whether a resource runs pods for the payload")
+                }
             }
         }
         walk.run(self.deletion.cluster).await;

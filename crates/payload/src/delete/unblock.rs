@@ -13,12 +13,12 @@ pub(crate) fn resource(id: &ObjectId, is_terminating: bool) -> String {
     if !is_terminating {
         // The annotation would stay on the object and exempt it from every later stop.
         return format!(
-            "if its operator will keep the data: kubectl delete {} --cascade=foreground --wait=false",
+            "only if its operator keeps the data on deletion, run: kubectl delete {} --cascade=foreground --wait=false",
             arguments(id)
         );
     }
     let keep = json!({"annotations": {DELETION_ANNOTATION: "keep"}});
-    format!("once no pod runs for it, leave it behind: {}", patch(id, &keep))
+    format!("once none of its pods are running, exclude it from the stop: {}", patch(id, &keep))
 }
 
 /// For a workload or pod that should be gone by now.
@@ -28,12 +28,16 @@ pub(crate) fn workload(id: &ObjectId, live: &ObjectMeta) -> Option<String> {
     }
     if live.finalizers.as_ref().is_some_and(|finalizers| !finalizers.is_empty()) {
         return Some(format!(
-            "if its finalizers will never finish: {}",
+            "if its finalizers will never finish, remove them: {}",
             patch(id, &json!({"finalizers": null}))
         ));
     }
-    (id.kind == "Pod")
-        .then(|| format!("if its node is certainly off: kubectl delete {} --force", arguments(id)))
+    (id.kind == "Pod").then(|| {
+        format!(
+            "only if its node is powered off, force the deletion: kubectl delete {} --force",
+            arguments(id)
+        )
+    })
 }
 
 fn patch(id: &ObjectId, metadata: &Value) -> String {

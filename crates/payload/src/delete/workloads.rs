@@ -173,7 +173,9 @@ impl<'a> Chain<'a> {
             }
             match chain.look_again(owner).await {
                 Err(error) if chain.asking.is_empty() => return Err(error.into()),
-                Err(error) => tracing::debug!(%error, "not looked at again while deletions are under way"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot refresh the workloads while deletions are in progress")
+                }
                 Ok(()) => {}
             }
             let left: Vec<Stuck> = chain.links.values().filter_map(Link::stuck).collect();
@@ -500,7 +502,7 @@ impl Link {
         let told: Vec<String> = by.into_iter().chain(of).collect();
         match told.is_empty() {
             true => self.id.to_string(),
-            false => format!("{} (made {})", self.id, told.join(" ")),
+            false => format!("{} (created {})", self.id, told.join(" ")),
         }
     }
 

@@ -39,8 +39,8 @@ impl Cluster {
             }
         };
         match dependent {
-            Ok(dependent) => dependent.map(|id| format!("{id} may run for it")),
-            Err(error) => Some(format!("cannot look for its pods: {error}")),
+            Ok(dependent) => dependent.map(|id| format!("{id} may be one of its workloads")),
+            Err(error) => Some(format!("cannot list its pods: {error}")),
         }
     }
 }

@@ -76,20 +76,23 @@ impl Integration for ArgoCd {
         let surprises = [
             (
                 !automated.is_object() || automated["enabled"] == false,
-                "does not sync by itself, so a new leader runs nothing for it: set spec.syncPolicy.automated",
+                "has no automated sync, so it deploys nothing on a new leader: set spec.syncPolicy.automated",
             ),
             (
                 !is_local(manifest),
-                "may deploy to another cluster, where a move neither ends its pods nor waits for them: use the destination in-cluster",
+                "may deploy to another cluster, where a failover or switchover cannot stop its pods or wait \
+                 for them: use the destination in-cluster",
             ),
             (
                 destination["namespace"].as_str().is_some_and(|target| target != id.namespace),
-                "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
+                "runs its pods in another namespace, where a stop cannot wait for them without RBAC \
+                 permissions: bind the daemon to the role edit there too",
             ),
             (
                 !cascades(manifest),
-                "leaves its objects behind. A move deletes its workloads all the same, and stalls at a custom resource that \
-                 runs pods: add the finalizer resources-finalizer.argocd.argoproj.io",
+                "does not delete its objects when it is deleted, so a stop deletes the workloads itself and \
+                 stalls on any custom resource that runs pods: add the finalizer \
+                 resources-finalizer.argocd.argoproj.io",
             ),
         ];
         surprises.into_iter().filter_map(|(holds, warning)| holds.then_some(warning)).collect()
@@ -141,8 +144,8 @@ impl Integration for ArgoCd {
         kind.is(GROUP, "Application").then(|| match (health, error) {
             ("Healthy" | "Suspended", _) if was_synced => Ok(()),
             (_, Some(error)) => Err(text(&error["message"]).to_owned()),
-            ("", None) => Err("its controller has not looked at it".into()),
-            (_, None) => Err(format!("it is {health} and {sync}")),
+            ("", None) => Err("Argo CD has not reconciled it yet".into()),
+            (_, None) => Err(format!("Argo CD reports health {health} and sync status {sync}")),
         })
     }
 

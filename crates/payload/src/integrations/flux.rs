@@ -91,25 +91,26 @@ impl Integration for Flux {
         let surprises = [
             (
                 spec["suspend"] == true,
-                "is suspended, so a new leader runs nothing for it: remove spec.suspend",
+                "is suspended, so it deploys nothing on a new leader: remove spec.suspend",
             ),
             (
                 spec["kubeConfig"].is_object(),
-                "applies to another cluster, where a move neither ends its pods nor waits for them: use the MultiCluster's \
-             apply.kubeConfig instead",
+                "deploys to another cluster, where a failover or switchover cannot stop its pods or wait \
+                 for them: use the MultiCluster's spec.apply.kubeConfig instead",
             ),
             (
                 spec["targetNamespace"].as_str().is_some_and(|target| target != id.namespace),
-                "runs its pods in another namespace: a move waits for them only if the daemon has the role edit there too",
+                "runs its pods in another namespace, where a stop cannot wait for them without RBAC \
+                 permissions: bind the daemon to the role edit there too",
             ),
             (
                 orphans(spec),
-                "leaves behind what it made. A move deletes its workloads all the same, and stalls at a custom resource \
-             that runs pods: set spec.deletionPolicy to Delete",
+                "does not delete its objects when it is deleted, so a stop deletes the workloads itself and \
+                 stalls on any custom resource that runs pods: set spec.deletionPolicy to Delete",
             ),
             (
                 kind == Kind::Kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),
-                "is ready once it is applied, whether or not its pods run: set spec.wait to true",
+                "reports Ready as soon as it is applied, even if its pods are not running: set spec.wait to true",
             ),
         ];
         surprises.into_iter().filter_map(|(holds, warning)| holds.then_some(warning)).collect()

@@ -60,7 +60,7 @@ impl<'a> Composer<'a> {
                 event if event.is_node() => {
                     return Err(Mistake::at(
                         at,
-                        "something follows `...`, which ends the document: put `---` before it",
+                        "content follows the document end marker `...`: start a new document with `---`",
                     ));
                 }
                 _ => {}
@@ -151,7 +151,7 @@ impl<'a> Composer<'a> {
             // What `<<` brought is there to be changed.
             if map.contains_key(&key) && !merged.remove(&key) {
                 let message = format!(
-                    "`{key}` stands twice in one mapping, and this last one counts, as with kubectl: remove one of them"
+                    "duplicate key `{key}` (the last value wins, as with kubectl): remove one of them"
                 );
                 self.remark(at, message);
             }
@@ -166,15 +166,14 @@ impl<'a> Composer<'a> {
             _ => None,
         };
         if plain.as_ref().is_some_and(|written| written.starts_with('\u{a0}')) {
-            let message =
-                "the line is indented with no-break spaces, as web pages have them: use ordinary ones";
+            let message = "the line is indented with non-breaking spaces, probably copied from a web page: use ordinary spaces";
             return Err(Mistake::at(at, message));
         }
         let value = self.value(event, at, depth + 1)?;
         let key = scalars::key(&value).ok_or_else(|| mistakes::no_key(&value, at, self.text))?;
         if let Some(written) = plain.filter(|written| *written != key) {
             let message = format!(
-                "the key `{written}` is read as `{key}`, as with kubectl: put quotes around it if it is meant as it stands"
+                "the key `{written}` is read as `{key}`, as with kubectl: quote it to keep it as written"
             );
             self.remark(at, message);
         }
@@ -198,13 +197,14 @@ impl<'a> Composer<'a> {
             let Value::Object(source) = source else {
                 return Err(Mistake::at(
                     at,
-                    "`<<` takes a mapping, or a list of mappings, as in `<<: *name`",
+                    "the merge key `<<` needs a mapping or a list of mappings, as in `<<: *name`",
                 ));
             };
             for (key, value) in source {
                 if !merged.contains(&key) && map.get(&key).is_some_and(|before| *before != value) {
                     let message = format!(
-                        "`<<` replaces `{key}`, which stands before it, as with kubectl: put `<<` first to keep your own"
+                        "the merge key `<<` overrides the earlier key `{key}`, as with kubectl: put `<<` \
+                         first to keep your value"
                     );
                     self.remark(at, message);
                 }
@@ -229,7 +229,7 @@ fn is_merge(event: &Event<'_>) -> bool {
 fn check_depth(depth: usize, at: Marker) -> Result<(), Mistake> {
     match depth > MAX_DEPTH {
         true => {
-            Err(Mistake::at(at, format!("more than {MAX_DEPTH} mappings and lists stand within each other")))
+            Err(Mistake::at(at, format!("mappings and lists are nested more than {MAX_DEPTH} levels deep")))
         }
         false => Ok(()),
     }
@@ -240,7 +240,7 @@ fn copy(value: &Value, copied: &mut usize, depth: usize, at: Marker) -> Result<V
     check_depth(depth, at)?;
     *copied += VALUE_BYTES + value.as_str().map_or(0, str::len);
     if *copied > MAX_COPIED {
-        return Err(Mistake::at(at, "anchors and aliases repeat too much here: write the document out"));
+        return Err(Mistake::at(at, "YAML aliases expand to too much data: replace them with their values"));
     }
     Ok(match value {
         Value::Array(items) => {

@@ -47,8 +47,7 @@ pub(super) fn map_bytes(entries: usize) -> usize {
 
 pub(super) fn payload_too_large() -> String {
     format!(
-        "the payload has so many mappings and values that it takes more than {} MiB of memory: split it over several \
-         MultiClusters",
+        "the payload needs more than {} MiB of memory when parsed: split it across several MultiClusters",
         MAX_PAYLOAD_FOOTPRINT >> 20
     )
 }

@@ -18,13 +18,13 @@ fn dense_payloads_are_refused_in_every_notation() {
     let aliases = objects(12, |at| format!("{}a: &a {{a: 1}}\nx: [{}]\n", head(at), "*a,".repeat(10_000)));
     for text in [yaml, json, aliases] {
         let error = read(text).unwrap_err();
-        assert!(error.contains("takes more than 64 MiB of memory"), "{error}");
+        assert!(error.contains("needs more than 64 MiB of memory"), "{error}");
     }
     let error = read(format!("{}x: [{}]\n", head(0), "{a: 1},".repeat(40_000))).unwrap_err();
-    assert!(error.contains("A a0 has so many mappings and values"), "{error}");
+    assert!(error.contains("A a0 needs"), "{error}");
     let text = "x".repeat(100_000);
     let repeated = objects(20, |at| format!("{}a: &a {text}\nx: [{}]\n", head(at), "*a,".repeat(10)));
-    assert!(read(repeated).unwrap_err().contains("more than 16 MiB as JSON"));
+    assert!(read(repeated).unwrap_err().contains("the limit of 16 MiB as JSON"));
 }
 
 /// Schemas without descriptions are the densest of the large manifests that projects publish.

@@ -15,16 +15,14 @@ pub(super) struct Mistake {
 }
 
 const TEMPLATE: &str =
-    "`{{ }}` is a template that nobody has filled in: put in what `helm template` prints, or quote it";
-const TAB: &str = "a tab stands where only spaces may stand: indent with spaces";
-const INDENTATION: &str =
-    "this line is indented differently from the others of its mapping or list: bring it in line with them";
-const OPEN_QUOTE: &str =
-    "a text in quotes is still open here: close its quote, or indent the lines on which it goes on";
+    "`{{ }}` is an unrendered template: use the output of `helm template`, or quote the value";
+const TAB: &str = "tabs are not allowed here: indent with spaces";
+const INDENTATION: &str = "inconsistent indentation: align this line with the others in its mapping or list";
+const OPEN_QUOTE: &str = "unterminated quoted string: close the quote, or indent its continuation lines";
 const BACKSLASH: &str =
-    "a backslash in double quotes begins a special character: use single quotes, as in 'C:\\data'";
-const AFTER_QUOTE: &str = "something follows the closing quote: a comma is missing, or the quotes belong around the \
-    whole value (a ' in single quotes is written '')";
+    "invalid backslash escape in a double-quoted string: use single quotes, as in 'C:\\data'";
+const AFTER_QUOTE: &str = "unexpected text after the closing quote: add the missing comma, or quote the whole value (inside \
+     single quotes, write ' as '')";
 
 impl Mistake {
     pub(super) fn at(place: Marker, message: impl Into<String>) -> Self {
@@ -57,7 +55,7 @@ pub(super) fn folded(text: &str, origin: &str) -> Option<Mistake> {
     let line = text.lines().position(is_joined)? + 1;
     let key = if origin == "spec.payload" { "payload" } else { "KEY" };
     let message = format!(
-        "the lines of the manifest are joined into one: write `{key}: |` above them, in place of `>`, quotes or nothing"
+        "the manifest's lines were folded into one: introduce them with `{key}: |`, not with `>`, quotes or a bare key"
     );
     Some(Mistake { line, column: 1, message })
 }
@@ -66,9 +64,9 @@ pub(super) fn folded(text: &str, origin: &str) -> Option<Mistake> {
 pub(super) fn no_key(found: &Value, at: Marker, text: &str) -> Mistake {
     let mistake = Mistake::at(at, "");
     let message = Around::new(text, mistake.line).foreign().unwrap_or_else(|| match found {
-        Value::Null => "there is no key before the `:`: write one, in quotes if it is `null` or `~`".into(),
+        Value::Null => "missing key before the `:`: add one, and quote it if it is `null` or `~`".into(),
         found => {
-            format!("{} cannot be a key: put quotes around a value that begins with a bracket", what(found))
+            format!("{} cannot be a key: quote values that begin with a bracket", what(found))
         }
     });
     Mistake { message, ..mistake }
@@ -78,9 +76,9 @@ pub(super) fn no_key(found: &Value, at: Marker, text: &str) -> Mistake {
 pub(super) fn what(value: &Value) -> &'static str {
     match value {
         Value::Null => "nothing",
-        Value::Bool(_) => "true or false",
+        Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
-        Value::String(_) => "a text",
+        Value::String(_) => "a string",
         Value::Array(_) => "a list",
         Value::Object(_) => "a mapping",
     }
@@ -109,11 +107,9 @@ impl<'a> Around<'a> {
             return Some(TEMPLATE.into());
         }
         if begins(&["<<<<<<<", "=======", ">>>>>>>"]) {
-            return Some(
-                "a merge conflict that nobody has settled: keep one side, and remove the marks".into(),
-            );
+            return Some("unresolved merge conflict: keep one side and remove the conflict markers".into());
         }
-        begins(&["```"]).then(|| "a fence of Markdown: remove the lines that begin with ```".into())
+        begins(&["```"]).then(|| "Markdown code fence: remove the lines that begin with ```".into())
     }
 
     /// `name:web` is one word, and the reader stumbles over it or over the line that follows.
@@ -158,37 +154,37 @@ fn sentence(kind: &ErrorKind, around: &Around<'_>, column: usize) -> String {
         | Kind::InvalidUnicodeEscape => BACKSLASH,
         Kind::InvalidTrailingSingleQuotedScalar | Kind::InvalidTrailingDoubleQuotedScalar => AFTER_QUOTE,
         Kind::UnknownAnchor | Kind::MissingAnchorOrAliasName => {
-            "a value that begins with `*` or `&` repeats or names another one: put quotes around it if it is a text"
+            "a value that begins with `*` or `&` is read as a YAML alias or anchor: quote it if it is a string"
         }
         Kind::MappingValueNotAllowed => second_colon(around.here, column),
         Kind::SimpleKeyExpected | Kind::InvalidSimpleKey => no_colon(around.here),
         Kind::InvalidColonPlacement
         | Kind::ExpectedFlowMappingSeparator
-        | Kind::ExpectedFlowSequenceSeparator => "a comma or a closing bracket is missing before this place",
-        Kind::MisplacedFlowCollectionEnd => "there is one closing bracket too many",
+        | Kind::ExpectedFlowSequenceSeparator => {
+            "a comma or a closing bracket is missing before this position"
+        }
+        Kind::MisplacedFlowCollectionEnd => "unmatched closing bracket",
         Kind::BlockSequenceEntryNotAllowed => {
-            "a list begins on a line of its own: put its first `-` on the next line"
+            "a list cannot start on this line: move its first `-` to the next line"
         }
-        Kind::BlockEntryInFlowCollection => "between brackets the items of a list have commas, not `-`",
+        Kind::BlockEntryInFlowCollection => "list items inside brackets are separated by commas, not by `-`",
         Kind::InvalidBlockScalarHeader => {
-            "the text of `|` or `>` begins on the next line: put it there, indented"
+            "text after `|` or `>` must start on the next line: move it there and indent it"
         }
-        Kind::RecursionLimitExceeded => "too many mappings and lists stand within each other",
+        Kind::RecursionLimitExceeded => "mappings and lists are nested too deeply",
         Kind::UnclosedFlowCollection { open } => {
-            return format!("this `{open}` is never closed: add its bracket");
+            return format!("this `{open}` is never closed: add the closing bracket");
         }
         Kind::MismatchedFlowCollectionEnd { open, close } => {
-            return format!("this `{open}` is closed by `{close}`: use the bracket that fits");
+            return format!("this `{open}` is closed by `{close}`: use the matching bracket");
         }
         Kind::UnexpectedCharacter { character } if character.is_control() => {
-            return format!("a control character (U+{:04X}) stands here: remove it", u32::from(*character));
+            return format!("invalid control character U+{:04X}: remove it", u32::from(*character));
         }
         Kind::UnexpectedCharacter { character } => {
-            return format!(
-                "a value cannot begin with the character {character} as it is: put quotes around it"
-            );
+            return format!("an unquoted value cannot begin with the character {character}: quote it");
         }
-        kind => return format!("this is no YAML: {kind}"),
+        kind => return format!("invalid YAML: {kind}"),
     };
     fixed.into()
 }
@@ -196,12 +192,10 @@ fn sentence(kind: &ErrorKind, around: &Around<'_>, column: usize) -> String {
 /// `command: echo: hi`, or a line that the reader takes for a part of the one before.
 fn second_colon(line: &str, column: usize) -> &'static str {
     match line.chars().take(column - 1).collect::<String>().contains(": ") {
-        true => {
-            "a second `: ` stands in this line: put quotes around the value, or begin its mapping on the next line"
-        }
+        true => "this line has a second `: `: quote the value, or start the nested mapping on the next line",
         false => {
-            "this line reads as a part of the value before it: bring its indentation in line, and see whether the line \
-            before it lacks a `:`"
+            "this line is read as a continuation of the previous value: check its indentation, and whether \
+             the previous line lacks a `:`"
         }
     }
 }

@@ -77,7 +77,7 @@ pub enum ParseError {
     },
     /// generateName instead of a name.
     #[error(
-        "{place}: {kind} uses metadata.generateName: every apply would make another object; give it a metadata.name"
+        "{place}: {kind} uses metadata.generateName, so every apply would create another object: set metadata.name"
     )]
     GenerateName {
         /// Where.
@@ -87,12 +87,14 @@ pub enum ParseError {
     },
     /// No object at all.
     #[error(
-        "the payload is empty: put at least one Kubernetes object into spec.payload, or name a Secret or ConfigMap key in spec.payloadFrom"
+        "the payload is empty: add at least one Kubernetes object to spec.payload, or reference a Secret or \
+         ConfigMap key in spec.payloadFrom"
     )]
     Empty,
     /// More objects than a status can list.
     #[error(
-        "the payload has more than {MAX_OBJECTS} objects: split it over several MultiClusters, or wrap it in a chart or operator"
+        "the payload has more than {MAX_OBJECTS} objects: split it across several MultiClusters, or wrap it \
+         in a chart or operator"
     )]
     TooMany,
 }

@@ -71,16 +71,18 @@ impl Collector {
         self.footprint += footprint;
         let problem = if bytes > MAX_OBJECT_BYTES {
             let (size, most) = (mebibytes(bytes), mebibytes(MAX_OBJECT_BYTES));
-            format!("has {size} as JSON, and etcd stores objects of up to {most}: split it into several")
+            format!(
+                "is {size} as JSON, above etcd's limit of {most} per object: split it into several objects"
+            )
         } else if footprint > MAX_OBJECT_FOOTPRINT {
             let (size, most) = (mebibytes(footprint), MAX_OBJECT_FOOTPRINT >> 20);
             format!(
-                "has so many mappings and values that it takes {size} of memory, and the limit is {most} MiB: split it into several"
+                "needs {size} of memory when parsed, above the limit of {most} MiB: split it into several objects"
             )
         } else if self.json_bytes > MAX_PAYLOAD_JSON_BYTES {
             let most = MAX_PAYLOAD_JSON_BYTES >> 20;
             format!(
-                "brings the payload to more than {most} MiB as JSON: split the payload over several MultiClusters"
+                "takes the payload over the limit of {most} MiB as JSON: split the payload across several MultiClusters"
             )
         } else {
             return Ok(());
@@ -111,18 +113,18 @@ fn manifest(
     let field =
         |field, expected| ParseError::Field { place: place.clone(), object: named(&kind), field, expected };
     if api_version.is_empty() {
-        let expected = "write it as a text, for example `apiVersion: apps/v1`";
+        let expected = "set it to a string, for example `apiVersion: apps/v1`";
         return Err(field("apiVersion", misspelt(&body, "apiVersion").unwrap_or(expected)));
     }
     if kind.is_empty() {
-        let expected = "write it as a text, for example `kind: Deployment`";
+        let expected = "set it to a string, for example `kind: Deployment`";
         return Err(field("kind", misspelt(&body, "kind").unwrap_or(expected)));
     }
     if name.is_empty() && metadata.contains_key("generateName") {
         return Err(ParseError::GenerateName { place, kind });
     }
     if name.is_empty() && kind.ends_with("List") {
-        return Err(field("items", "write its objects as a list below `items:`, or take it out"));
+        return Err(field("items", "list its objects under `items:`, or remove it"));
     }
     if name.is_empty() {
         return Err(field("metadata.name", how_to_name(&body, metadata)));
@@ -130,11 +132,11 @@ fn manifest(
     let namespace = match metadata.get("namespace") {
         None | Some(Value::Null) => None,
         Some(Value::String(namespace)) => Some(namespace.clone()).filter(|namespace| !namespace.is_empty()),
-        Some(_) => return Err(field("usable metadata.namespace", "write it as a text (quote a number)")),
+        Some(_) => return Err(field("valid metadata.namespace", "set it to a string (quote numbers)")),
     };
     for map in ["labels", "annotations"] {
         if metadata.get(map).is_some_and(|value| !value.is_null() && !value.is_object()) {
-            return Err(field("usable metadata.labels or metadata.annotations", "write a mapping of texts"));
+            return Err(field("valid metadata.labels or metadata.annotations", "use a mapping of strings"));
         }
     }
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
@@ -162,7 +164,7 @@ fn text(map: &Map<String, Value>, key: &str) -> Option<String> {
 fn no_object(value: &Value) -> &'static str {
     let file = |text: &str| [".yaml", ".yml", ".json"].iter().any(|end| text.trim_end().ends_with(end));
     match value {
-        Value::String(text) if file(text) => "the name of a file: put in what the file contains",
+        Value::String(text) if file(text) => "a file name: use the file's contents instead",
         value => what(value),
     }
 }
@@ -176,15 +178,13 @@ fn other_tools_file(body: &Map<String, Value>) -> Option<&'static str> {
     if api_version.starts_with("kustomize.config.k8s.io/")
         || (!has("kind") && !has("metadata") && lists_files)
     {
-        return Some(
-            "a kustomization.yaml, which only names manifests: put in what `kubectl kustomize` prints",
-        );
+        return Some("a kustomization.yaml: use the output of `kubectl kustomize` instead");
     }
     if !has("kind") && has("name") && has("version") && matches!(api_version, "v1" | "v2") {
-        return Some("the Chart.yaml of a Helm chart: put in what `helm template` prints");
+        return Some("the Chart.yaml of a Helm chart: use the output of `helm template` instead");
     }
     if !has("kind") && !has("apiVersion") && body.get("services").is_some_and(Value::is_object) {
-        return Some("a Compose file: write a Deployment and a Service for each of its services");
+        return Some("a Docker Compose file: write a Deployment and a Service for each of its services");
     }
     None
 }
@@ -192,17 +192,17 @@ fn other_tools_file(body: &Map<String, Value>) -> Option<&'static str> {
 /// What to do if a field is there in other letters.
 fn misspelt(body: &Map<String, Value>, field: &str) -> Option<&'static str> {
     let found = body.keys().any(|key| key != field && key.eq_ignore_ascii_case(field));
-    found.then_some("small letters and capitals matter: write `apiVersion` and `kind`")
+    found.then_some("field names are case-sensitive: write `apiVersion` and `kind`")
 }
 
 fn how_to_name(body: &Map<String, Value>, metadata: &Map<String, Value>) -> &'static str {
     match (body.get("metadata"), metadata.get("name")) {
-        (Some(Value::String(_)), _) => "`metadata` is a text: is there a space after the colon of `name: `?",
+        (Some(Value::String(_)), _) => "`metadata` is a string: check for a missing space after `name:`",
         (None | Some(Value::Null), _) if body.contains_key("name") => {
-            "`name` stands beside `metadata`: indent it, so that it stands below"
+            "`name` is at the same level as `metadata`: indent it under `metadata`"
         }
-        (_, None | Some(Value::Null)) => "give it one, as in `metadata: {name: web}`",
-        _ => "write it as a text (quote a number)",
+        (_, None | Some(Value::Null)) => "add one, as in `metadata: {name: web}`",
+        _ => "set it to a string (quote numbers)",
     }
 }
 

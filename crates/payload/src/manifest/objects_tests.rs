@@ -41,8 +41,8 @@ fn an_object_is_as_large_as_its_json() {
     assert!(object("ConfigMap", "data", &mebibyte).is_ok());
     // A mebibyte of quotes has twice as much with its escapes.
     let error = object("ConfigMap", "data", &"\"".repeat(1 << 20)).unwrap_err().to_string();
-    let expected = "spec.payload, document 1, line 2, column 1: ConfigMap shop/big has 2.01 MiB as JSON, and etcd stores \
-        objects of up to 1.50 MiB: split it into several";
+    let expected = "spec.payload, document 1, line 2, column 1: ConfigMap shop/big is 2.01 MiB as JSON, above \
+        etcd's limit of 1.50 MiB per object: split it into several objects";
     assert_eq!(error, expected);
     // As base64 a text has four thirds.
     let text = "x".repeat((MAX_OBJECT_BYTES - 200) / 4 * 3);
@@ -61,11 +61,11 @@ fn files_of_other_tools_are_named() {
         ),
         ("apiVersion: v2\nname: web\nversion: 0.1.0", "helm template"),
         ("services: {web: {image: nginx}}", "Compose"),
-        ("./web.yaml", "what the file contains"),
+        ("./web.yaml", "the file's contents"),
         ("apiversion: v1\nkind: A\nmetadata: {name: a}", "write `apiVersion`"),
         ("apiVersion: v1\nkind: A\nmetadata:\nname: a", "indent it"),
-        ("apiVersion: v1\nkind: A\nmetadata:\n  name:a", "space after the colon"),
-        ("apiVersion: v1\nkind: A", "give it one"),
+        ("apiVersion: v1\nkind: A\nmetadata:\n  name:a", "missing space after `name:`"),
+        ("apiVersion: v1\nkind: A", "add one"),
     ];
     for (text, expected) in table {
         let error = read(text).unwrap_err().to_string();

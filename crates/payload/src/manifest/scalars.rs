@@ -18,8 +18,7 @@ pub(super) fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Resul
         Some("float") => Value::is_number,
         _ if tag.suffix_in_namespace("tag:yaml.org,2002:").as_deref() == Some("binary") => {
             return Err(
-                "`!!binary` would unpack the value, and Kubernetes wants it as base64: take `!!binary` away"
-                    .into(),
+                "`!!binary` would decode the value, but Kubernetes expects base64: remove `!!binary`".into(),
             );
         }
         _ => return Ok(text.into()),
@@ -28,7 +27,7 @@ pub(super) fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Resul
     match fits(&value) {
         true => Ok(value),
         // The value may be a password.
-        false => Err(format!("the value does not fit its tag `{}`: take the tag away", tag.original())),
+        false => Err(format!("the value does not match its YAML tag `{}`: remove the tag", tag.original())),
     }
 }
 
@@ -39,7 +38,7 @@ fn plain(text: &str) -> Result<Value, String> {
         "n" | "N" | "no" | "No" | "NO" | "false" | "False" | "FALSE" | "off" | "Off" | "OFF" => false.into(),
         ".nan" | ".NaN" | ".NAN" | ".inf" | ".Inf" | ".INF" | "+.inf" | "+.Inf" | "+.INF" | "-.inf"
         | "-.Inf" | "-.INF" => {
-            return Err(format!("`{text}` is a number that JSON does not have: put quotes around it"));
+            return Err(format!("`{text}` is not a valid JSON number: quote it"));
         }
         _ => number(text).map_or_else(|| text.into(), Value::Number),
     })

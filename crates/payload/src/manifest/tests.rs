@@ -99,7 +99,7 @@ fn syntax_errors_name_document_line_and_column() {
     match read(yaml).unwrap_err() {
         ParseError::Syntax { document, line, column, message, .. } => {
             assert_eq!((document, line), (2, 7), "{message}");
-            assert_eq!((column, message.contains("put quotes around the value")), (7, true), "{message}");
+            assert_eq!((column, message.contains("quote the value")), (7, true), "{message}");
         }
         other => panic!("{other}"),
     }
@@ -117,7 +117,7 @@ fn folded_lines_are_recognised_whatever_error_they_cause() {
         "# Source: a.yaml apiVersion: v1 kind: A metadata:\n  name: a\n",
         "# a comment apiVersion: v1 kind: A metadata: {name: a}\n",
     ] {
-        assert!(error(text).contains("write `payload: |` above them, in place of `>`"), "{}", error(text));
+        assert!(error(text).contains("introduce them with `payload: |`, not with `>`"), "{}", error(text));
     }
     assert!(error("{apiVersion: v1, kind: A, metadata: {}}").contains("has no metadata.name"));
 }
@@ -129,12 +129,12 @@ fn what_is_missing_is_named() {
     assert!(error("kind: A\nmetadata: {name: a}").contains("A \"a\" has no apiVersion"));
     assert!(error("apiVersion: v1\nmetadata: {name: a}").contains("object \"a\" has no kind"));
     assert!(error("apiVersion: v1\nkind: A").contains("the A has no metadata.name"));
-    assert!(error("apiVersion: v1\nkind: A\nmetadata: {name: 12}").contains("quote a number"));
+    assert!(error("apiVersion: v1\nkind: A\nmetadata: {name: 12}").contains("quote numbers"));
     assert!(error("apiVersion: v1\nkind: Job\nmetadata: {generateName: a-}").contains("generateName"));
-    assert!(error("just text").contains("found a text"));
+    assert!(error("just text").contains("found a string"));
     assert!(error("- a\n- b").contains("found a list"));
     assert!(error("apiVersion: v1\nkind: A\nmetadata: {name: a, labels: [x]}").contains("metadata.labels"));
-    assert!(error("apiVersion: v1\nkind: List\nitems:\n- a").contains("item 1 of its list"));
+    assert!(error("apiVersion: v1\nkind: List\nitems:\n- a").contains("list item 1"));
 }
 
 #[test]
@@ -177,7 +177,10 @@ fn every_form_of_a_file_is_read() {
     }
     // kubectl would leave the second out without a word.
     let joined = error(&format!("{ONE}...\n{TWO}"));
-    assert!(joined.contains("line 5, column 1") && joined.contains("put `---` before it"), "{joined}");
+    assert!(
+        joined.contains("line 5, column 1") && joined.contains("start a new document with `---`"),
+        "{joined}"
+    );
 }
 
 #[test]
@@ -193,7 +196,7 @@ fn the_last_of_equal_keys_wins_with_a_warning() {
         assert_eq!(parsed.manifests[0].body["spec"], json!({"image": "new"}));
         let [warning] = parsed.warnings.as_slice() else { panic!("{:?}", parsed.warnings) };
         assert_eq!((&warning.place, warning.line), (&place(begin), line));
-        let expected = format!("spec.payload, document 1, line {line}: `image` stands twice in one mapping");
+        let expected = format!("spec.payload, document 1, line {line}: duplicate key `image`");
         assert!(warning.to_string().starts_with(&expected), "{warning}");
         assert_eq!(parse(&[source(text)]), Ok(parsed.manifests));
     }

@@ -13,12 +13,10 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoText {
     /// No encoding fits, or the gzip file is damaged.
-    #[error(
-        "is no text: save it as UTF-8, or as UTF-16 with a byte-order mark; gzip is unpacked if it is whole"
-    )]
+    #[error("is neither text nor an intact gzip file: save it as UTF-8, or as UTF-16 with a byte-order mark")]
     Unreadable,
     /// It is longer than is allowed, unpacked.
-    #[error("has more than {} MiB, unpacked: split the payload over several MultiClusters", MAX_TOTAL_BYTES >> 20)]
+    #[error("exceeds {} MiB uncompressed: split the payload across several MultiClusters", MAX_TOTAL_BYTES >> 20)]
     TooLong,
 }
 

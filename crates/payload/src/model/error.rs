@@ -14,7 +14,7 @@ use crate::model::observer::Verb;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApiError {
     /// No answer in time.
-    #[error("the API server did not answer within {}: {verb} {what}", flagship_types::format_duration(*.after), verb = .verb.as_str())]
+    #[error("request to the API server timed out after {}: {verb} {what}", flagship_types::format_duration(*.after), verb = .verb.as_str())]
     Timeout {
         /// What was asked.
         verb: Verb,
@@ -40,7 +40,7 @@ pub enum ApiError {
         hint: &'static str,
     },
     /// No connection, or an answer that makes no sense.
-    #[error("cannot talk to the API server: {verb} {what}: {message}", verb = .verb.as_str())]
+    #[error("API server unreachable or response invalid: {verb} {what}: {message}", verb = .verb.as_str())]
     Transport {
         /// What was asked.
         verb: Verb,
@@ -51,8 +51,8 @@ pub enum ApiError {
     },
     /// It does not list its kinds in the one form that is read.
     #[error(
-        "the API server does not list its kinds by aggregated discovery. Use Kubernetes 1.27 or newer with the feature \
-         AggregatedDiscoveryEndpoint on, and no proxy in front of it that drops the Accept header"
+        "the API server does not support aggregated discovery: use Kubernetes 1.27 or newer with the \
+         feature gate AggregatedDiscoveryEndpoint enabled, and no proxy that drops the Accept header"
     )]
     NoDiscovery,
 }
@@ -73,12 +73,14 @@ impl ApiError {
             };
             return Self::Transport { verb, what, message: causes.chars().take(MAX_MESSAGE_CHARS).collect() };
         };
-        let hint = match (status.code, verb) {
-            _ if status.message.contains(FENCING_MARK) || status.message.contains("exceeded quota") => "",
-            (401, _) => {
-                "; check the token or certificate in the kubeconfig or ServiceAccount that it is asked with"
+        let hint = match status.code {
+            401 => {
+                "; authentication failed: check the token or certificate of the kubeconfig or ServiceAccount"
             }
-            (403, _) => "; give that user this verb in a Role or ClusterRole",
+            // Admission refuses with the same code, and no permission helps against it.
+            403 if status.message.contains("\" cannot ") || status.message.contains("RBAC") => {
+                "; grant the missing RBAC permission in a Role or ClusterRole"
+            }
             _ => "",
         };
         let message = status.message.chars().take(MAX_MESSAGE_CHARS).collect();
@@ -109,14 +111,15 @@ pub enum ObjectError {
     #[error("{0}")]
     Api(#[from] ApiError),
     /// It exists and somebody else made it.
-    #[error("exists and was not created by this MultiCluster{by}: {}", adoption_advice(.by))]
+    #[error("already exists and was not created by this MultiCluster{by}: {}", adoption_advice(.by))]
     NotOurs {
         /// Who, with the words around it; empty if unknown.
         by: String,
     },
     /// Somebody else sets the same fields.
     #[error(
-        "has fields that {managers} set, too ({message}): take them out of the payload, or set spec.apply.force to take them over"
+        "has fields that are also managed by {managers} ({message}): remove them from the payload, or set \
+         spec.apply.force to take them over"
     )]
     Conflict {
         /// Who.
@@ -126,7 +129,7 @@ pub enum ObjectError {
     },
     /// It is there, and one of its fields cannot be changed any more.
     #[error(
-        "has a new value of {field}, which the API server never changes: {advice} ({error})",
+        "changes the immutable field {field}: {advice} ({error})",
         advice = advice(*.holds_data)
     )]
     Immutable {
@@ -139,7 +142,8 @@ pub enum ObjectError {
     },
     /// A claim whose volume is gone.
     #[error(
-        "has lost its volume, and with it its data: bring the volume back, or delete the claim to begin with an empty one"
+        "has lost its PersistentVolume (phase Lost): restore the PersistentVolume, or rename the PVC in the \
+         payload to start with an empty volume"
     )]
     Lost,
     /// What must be there before it is not, or an object of its name does not go.
@@ -151,13 +155,13 @@ pub enum ObjectError {
 }
 
 /// How [`ObjectError::NotOurs`] begins to name an owner that `force` does not override.
-pub(crate) const BELONGS_TO: &str = " (it belongs to the MultiCluster ";
+pub(crate) const BELONGS_TO: &str = " (it belongs to MultiCluster ";
 
 fn adoption_advice(by: &str) -> &'static str {
     if by.starts_with(BELONGS_TO) {
-        "give yours another name or namespace. spec.apply.force does not take objects from another MultiCluster"
+        "use another name or namespace in this payload (spec.apply.force does not take objects from another MultiCluster)"
     } else {
-        "delete or rename it, or set spec.apply.force to take it over"
+        "set spec.apply.force to adopt it, or use another name in the payload"
     }
 }
 
@@ -165,10 +169,12 @@ fn adoption_advice(by: &str) -> &'static str {
 fn advice(holds_data: bool) -> &'static str {
     match holds_data {
         false => {
-            "delete the object, and the new one comes; or give it the annotation kube-vip.io/recreate: \"true\", and that is \
-             done for you"
+            "revert the edit, or add the annotation kube-vip.io/recreate: \"true\" to have the object \
+             deleted and recreated"
         }
-        true => "it holds data, so take the edit back, or give the new object another name",
+        true => {
+            "it may hold data and is never recreated, so revert the edit or give the new object another name"
+        }
     }
 }
 
@@ -251,7 +257,7 @@ pub enum ApplyError {
     #[error("{0}")]
     Api(#[from] ApiError),
     /// What had to come first did not.
-    #[error("waited {} for {what}: {why}", flagship_types::format_duration(*.waited))]
+    #[error("timed out after {} waiting for {what}: {why}", flagship_types::format_duration(*.waited))]
     NotInTime {
         /// For what.
         what: String,
@@ -284,7 +290,7 @@ pub enum DeleteError {
     #[error("{0}")]
     Api(#[from] ApiError),
     /// Something does not go.
-    #[error("not gone after {}: {}", flagship_types::format_duration(*.waited), Stuck::list(.stuck))]
+    #[error("still not deleted after {}: {}", flagship_types::format_duration(*.waited), Stuck::list(.stuck))]
     Stuck {
         /// What, at most [`Stuck::MAX`] of them.
         stuck: Vec<Stuck>,
@@ -317,7 +323,7 @@ impl fmt::Display for Stuck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.finalizers.is_empty() {
             true => f.write_str(&self.what),
-            false => write!(f, "{} (held by finalizer {})", self.what, self.finalizers.join(", ")),
+            false => write!(f, "{} (blocked by finalizer {})", self.what, self.finalizers.join(", ")),
         }
     }
 }
@@ -333,6 +339,30 @@ pub(crate) fn permitted<T>(result: Result<T, ApiError>) -> Result<Option<T>, Api
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_denial_by_rbac_advises_a_permission() {
+        let advises = |message: &str| {
+            let status = kube::core::Status::failure(message, "Forbidden").with_code(403);
+            let error = ApiError::from_kube(Verb::Apply, "Pod a/b".into(), &kube::Error::Api(status.boxed()));
+            error.to_string().contains("grant the missing RBAC permission")
+        };
+        assert!(advises(r#"pods "b" is forbidden: User "x" cannot patch resource "pods" in API group """#));
+        assert!(advises(r#"user "x" is attempting to grant RBAC permissions not currently held"#));
+        assert!(!advises(r#"pods "b" is forbidden: violates PodSecurity "restricted:latest""#));
+        assert!(!advises(r#"pods "b" is forbidden: exceeded quota: pods"#));
+    }
+
+    #[test]
+    fn no_remedy_deletes_a_pvc() {
+        let immutable =
+            ObjectError::Immutable { field: "spec".into(), holds_data: true, error: ApiError::NoDiscovery };
+        for error in [ObjectError::NotOurs { by: String::new() }, ObjectError::Lost, immutable] {
+            let id = ObjectId::new("", "PersistentVolumeClaim", "shop", "data");
+            let message = Failure { id, error }.to_string();
+            assert!(!message.contains("delete") && !message.contains("kube-vip.io/recreate"), "{message}");
+        }
+    }
 
     #[test]
     fn a_refusal_by_the_fence_passes_and_names_no_right() {

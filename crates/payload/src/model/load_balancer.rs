@@ -41,7 +41,7 @@ pub(crate) fn draws_traffic(service: &Value) -> Option<&'static str> {
         || names_address
         || has_key(&PINNING)
     {
-        Some("its address is pinned, and may be a floating one")
+        Some("its address is pinned and may be a floating IP")
     } else if spec["selector"].as_object().is_none_or(serde_json::Map::is_empty) {
         Some("it has no selector, so its endpoints may outlive the payload")
     } else {

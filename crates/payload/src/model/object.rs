@@ -90,7 +90,7 @@ impl fmt::Display for Place {
         write!(f, "{}, document {} (line {})", self.origin, self.document, self.line)?;
         match self.item {
             None => Ok(()),
-            Some(item) => write!(f, ", item {item} of its list"),
+            Some(item) => write!(f, ", list item {item}"),
         }
     }
 }

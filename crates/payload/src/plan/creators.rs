@@ -137,7 +137,7 @@ impl<'a> Creators<'a> {
                 format!("a pod with {by}")
             }
         } else if self.plan.brings_namespace(&id.namespace) {
-            "a controller that fills new namespaces".into()
+            "a controller that populates new namespaces".into()
         } else {
             return Creation::Never;
         };

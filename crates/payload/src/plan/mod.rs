@@ -36,7 +36,7 @@ use crate::plan::retention::ambiguous;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Objection {
     /// The cluster does not know it.
-    #[error("{place}: this cluster serves no kind {kind} in {api_version}: {hint}")]
+    #[error("{place}: this cluster has no kind {kind} in {api_version}: {hint}")]
     UnknownKind {
         /// Where.
         place: Place,
@@ -49,7 +49,8 @@ pub enum Objection {
     },
     /// It lives elsewhere than the MultiCluster.
     #[error(
-        "{place}: {id} is not in the MultiCluster's namespace {own}: remove its namespace, or start flagship with --allow-cross-namespace"
+        "{place}: {id} is not in the MultiCluster's namespace {own}: remove its metadata.namespace, or \
+         start the daemon with --allow-cross-namespace"
     )]
     OtherNamespace {
         /// Where.
@@ -61,7 +62,8 @@ pub enum Objection {
     },
     /// It lives in no namespace.
     #[error(
-        "{place}: {id} is cluster-scoped, which counts as another namespace than {own}: start flagship with --allow-cross-namespace"
+        "{place}: {id} is cluster-scoped, but the payload is limited to namespace {own}: start the daemon \
+         with --allow-cross-namespace"
     )]
     ClusterScoped {
         /// Where.
@@ -72,7 +74,7 @@ pub enum Objection {
         own: String,
     },
     /// It is there twice.
-    #[error("{second}: {id} is there already, in {first}: remove one of them")]
+    #[error("{second}: {id} is already defined in {first}: remove one of them")]
     Duplicate {
         /// Which.
         id: ObjectId,
@@ -83,7 +85,7 @@ pub enum Objection {
     },
     /// The MultiCluster would depend on its own payload.
     #[error(
-        "{place}: {id} holds the MultiCluster itself, which cannot depend on its own payload: take it out of the payload"
+        "{place}: the MultiCluster itself depends on {id}, so its payload cannot contain it: remove it from the payload"
     )]
     HoldsItself {
         /// Where.
@@ -348,7 +350,9 @@ fn unknown(manifest: Manifest, catalog: &Catalog) -> Objection {
     let elsewhere = catalog.api_versions_of(&manifest.kind);
     let hint = match elsewhere.is_empty() {
         false => format!("use apiVersion {}", elsewhere.join(" or ")),
-        true => "correct kind and apiVersion, or install its CRD (which may be part of the payload)".into(),
+        true => {
+            "correct the kind and apiVersion, or install the CRD (which may be part of the payload)".into()
+        }
     };
     Objection::UnknownKind {
         api_version: manifest.api_version(),

@@ -40,8 +40,8 @@ pub(crate) fn ambiguous(object: &PlannedObject) -> Option<ParseWarning> {
         return None;
     }
     let message = format!(
-        "{} stays when the lead moves, as other tools are told to leave it, and so does what its operator runs for it: if it \
-         runs anything, decide with {DELETION_ANNOTATION}: delete or keep",
+        "{} has another tool's annotation against deletion, so it and its operator's pods keep running when \
+         the leader changes: if it runs pods, set the annotation {DELETION_ANNOTATION} to delete or keep",
         object.id
     );
     Some(ParseWarning { place: object.place.clone(), line: object.place.line, message })

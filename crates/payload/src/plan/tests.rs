@@ -122,10 +122,10 @@ fn unknown_kinds_and_duplicates_are_named() {
 ";
     let text = plan(wrong, false).unwrap_err().to_string();
     assert!(text.contains("no kind Deployment in v1: use apiVersion apps/v1"), "{text}");
-    assert!(text.contains("no kind Deplyoment in v1: correct kind and apiVersion"), "{text}");
+    assert!(text.contains("no kind Deplyoment in v1: correct the kind and apiVersion"), "{text}");
     assert!(
         text.contains(
-            "document 4 (line 7): ConfigMap default/a is there already, in spec.payload, document 3"
+            "document 4 (line 7): ConfigMap default/a is already defined in spec.payload, document 3"
         ),
         "{text}"
     );

@@ -42,8 +42,8 @@ impl Threshold {
 pub(crate) fn invalid(object: &PlannedObject) -> Option<ParseWarning> {
     let text = object.annotations().remove(MIN_AVAILABLE_ANNOTATION)?;
     let message = format!(
-        "{}: ignoring {MIN_AVAILABLE_ANNOTATION} {text:?}: use a number of pods, a percentage up to 100%, or \"0\" to \
-         exempt the workload",
+        "{}: ignoring invalid {MIN_AVAILABLE_ANNOTATION} {text:?}: use a number of pods, a percentage up to \
+         100%, or \"0\" to exempt the workload",
         object.id
     );
     let place = object.place.clone();

@@ -99,7 +99,7 @@ impl Cluster {
         let obstacle = Obstacle::new(
             Check::Deletes,
             error.to_string(),
-            "fix the webhook, policy or RBAC rule that blocks it",
+            "fix the webhook, policy or RBAC rule that blocks the deletion",
         );
         Some(obstacle.at_most(if may_pass { Severity::Warning } else { Severity::Fatal }))
     }

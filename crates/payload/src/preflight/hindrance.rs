@@ -59,15 +59,17 @@ impl Hindrance {
 impl fmt::Display for Hindrance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::PodRefused { of, error } => write!(f, "no pod of {of} would be let in: {error}"),
+            Self::PodRefused { of, error } => {
+                write!(f, "the API server would reject the pods of {of}: {error}")
+            }
             Self::Missing { by, what } if what.kind == "PersistentVolume" => {
-                write!(f, "{by} needs {what}, which is not there: create it, or remove volumeName")
+                write!(f, "{by} needs {what}, which does not exist: create it, or remove volumeName")
             }
             Self::Missing { by, what } => {
-                write!(f, "{by} needs {what}, which is not there: create it, or make it part of the payload")
+                write!(f, "{by} needs {what}, which does not exist: create it, or add it to the payload")
             }
             Self::NoRoom { of, asks } => {
-                write!(f, "the nodes have no room for all pods of {of}, each of which asks for {asks}")
+                write!(f, "the nodes lack capacity for all pods of {of} (each requests {asks})")
             }
         }
     }

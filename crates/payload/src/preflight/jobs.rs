@@ -42,8 +42,14 @@ impl Cluster {
                 && namespaces.insert(&id.namespace)
                 && self.may_not_set_last_schedule_time(id).await
             {
-                let cause = format!("a run of {id} that falls due during a move would be skipped");
-                let remedy = format!("grant patch on cronjobs/status in {}", id.namespace);
+                let cause = format!(
+                    "the daemon cannot carry over the last run time of {id}, so a run that is due during a \
+                     leader change would be skipped"
+                );
+                let remedy = format!(
+                    "grant the daemon the RBAC permission to patch cronjobs/status in namespace {}",
+                    id.namespace
+                );
                 return Some(Obstacle::new(Check::Admission, cause, remedy).at_most(Severity::Warning));
             }
         }

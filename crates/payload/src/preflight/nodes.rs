@@ -56,16 +56,20 @@ impl Cluster {
         }
         let all = others.iter().flat_map(|demands| demands.iter()).chain(demands.iter());
         if found.is_empty() && !others.is_empty() && placement::lacks_capacity(&nodes, all).is_some() {
-            let cause = "the nodes have capacity for this payload, but not for all payloads that stand by in this cluster at once";
+            let cause = "the nodes have capacity for this payload, but not for all standby payloads in this cluster at the same time";
             found.push(
-                Obstacle::new(Check::SharedCapacity, cause.into(), "add nodes or lower the requests")
-                    .at_most(Severity::Warning),
+                Obstacle::new(
+                    Check::SharedCapacity,
+                    cause.into(),
+                    "add nodes or lower the resource requests",
+                )
+                .at_most(Severity::Warning),
             );
         }
         if !found.is_empty() && self.has_autoscaler(&nodes).await? {
             for obstacle in &mut found {
                 obstacle.severity = Severity::Warning;
-                obstacle.remedy = "the node autoscaler has to add nodes first".into();
+                obstacle.remedy = "the pods would wait until the node autoscaler adds nodes".into();
             }
         }
         Ok(found)

@@ -77,7 +77,7 @@ impl Cluster {
                 Some(volume) => {
                     if let Some((problem, remedy)) = conflict(&one, pvc.as_ref(), &volume["spec"]["claimRef"])
                     {
-                        let cause = format!("{} names {}, which {problem}", one.pvc, one.volume);
+                        let cause = format!("{} refers to {}, which {problem}", one.pvc, one.volume);
                         found.others.push(unresolved(cause, remedy));
                     }
                 }
@@ -95,19 +95,19 @@ fn conflict(pinned: &Pinned, live: Option<&Value>, claim_ref: &Value) -> Option<
     let holder =
         ObjectId::new("", "PersistentVolumeClaim", text(&claim_ref["namespace"]), text(&claim_ref["name"]));
     if holder != pinned.pvc {
-        return Some((format!("is bound to {holder}"), "name another volume, or remove volumeName"));
+        return Some((format!("is bound to {holder}"), "change or remove volumeName"));
     }
     let metadata = &live.unwrap_or(&pinned.manifest)["metadata"];
     match text(&claim_ref["uid"]) {
         "" if metadata["annotations"][BIND_COMPLETED].is_null() => None,
         "" => Some((
-            "is reserved for it but not bound".into(),
+            "is reserved for this PVC but not bound".into(),
             "remove the annotation pv.kubernetes.io/bind-completed from the PVC",
         )),
         uid if live.is_some() && metadata["uid"] == uid => None,
         _ => Some((
             "is still bound to an earlier PVC of that name".into(),
-            "remove spec.claimRef.uid from the volume to reuse its data",
+            "remove spec.claimRef.uid from the PersistentVolume to reuse its data",
         )),
     }
 }

@@ -59,7 +59,11 @@ pub(super) fn obstacles(nodes: &[Node], demands: &[Demand]) -> Vec<Obstacle> {
         let is_optional = others_run
             && demand.is_daemon_set()
             && !nodes.iter().any(|node| is_selected(&node.object, &demand.spec));
-        let cause = format!("no node would take the pods of {} ({})", demand.of, rejections(nodes, demand));
+        let cause = format!(
+            "the pods of {} cannot be scheduled on any node ({})",
+            demand.of,
+            rejections(nodes, demand)
+        );
         let obstacle = Obstacle::new(
             Check::Nodes,
             cause,
@@ -70,11 +74,14 @@ pub(super) fn obstacles(nodes: &[Node], demands: &[Demand]) -> Vec<Obstacle> {
     let crowded = lacks_capacity(nodes, demands).map(|(demand, severity)| {
         let which = if severity == Severity::Fatal { "the required pods" } else { "all pods" };
         let cause = format!(
-            "the nodes have no capacity for {which} of {} (each requests {})",
+            "the nodes lack capacity for {which} of {} (each requests {})",
             demand.of,
             demand.describe_requests()
         );
-        (demand, Obstacle::new(Check::Nodes, cause, "add nodes or lower the requests").at_most(severity))
+        (
+            demand,
+            Obstacle::new(Check::Nodes, cause, "add nodes or lower the resource requests").at_most(severity),
+        )
     });
     let weigh = |(demand, obstacle): (&Demand, Obstacle)| {
         if demand.is_predictable() { obstacle } else { obstacle.at_most(Severity::Warning) }

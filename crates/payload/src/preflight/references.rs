@@ -53,7 +53,7 @@ impl Unresolved {
                 return self.hindrances.push(Hindrance::Missing { by, what: to });
             }
             (Creation::Never, _) => String::new(),
-            (Creation::Possible(creator), _) => format!(" unless {creator} does"),
+            (Creation::Possible(creator), _) => format!(" unless {creator} creates it"),
         };
         let remedy = match usage {
             Usage::Required => format!("create it{unless}"),

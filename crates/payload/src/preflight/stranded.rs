@@ -67,10 +67,10 @@ pub(super) fn has_lost_its_node(pod: &Value) -> bool {
 }
 
 fn unreachable(node: &str, pod: Option<&ObjectId>) -> Obstacle {
-    let remedy = "bring the node back, or make sure that it is powered off and delete its Node object";
+    let remedy = "recover the node, or make sure that it is powered off and then delete its Node object";
     let (consequence, severity) = match pod {
         Some(pod) => {
-            (format!("so {pod} cannot terminate and a stop of the payload cannot finish"), Severity::Fatal)
+            (format!("so {pod} cannot terminate and the payload cannot be stopped"), Severity::Fatal)
         }
         None => ("but no pod of the payload was found on it".into(), Severity::Warning),
     };

@@ -50,12 +50,19 @@ impl Cluster {
             true => is_active(&live.data),
             false => self.runs_below(&Parent { id, metadata }).await.is_some(),
         };
-        let cause = format!(
-            "{id} is named in the payload but runs unmanaged, so it runs twice whenever another member leads"
-        );
-        let remedy = match self.is_anothers(metadata, label) {
-            true => "another MultiCluster applied it: give one of the two another name or namespace",
-            false => "delete it, or set spec.apply.force to adopt it while this member leads",
+        let (cause, remedy) = match self.other_owner(metadata, label) {
+            Some(other) => (
+                format!(
+                    "{id} is in this payload but belongs to {other}, so it runs twice whenever another member leads"
+                ),
+                "use another name or namespace in one of the two payloads",
+            ),
+            None => (
+                format!(
+                    "{id} is in the payload but already runs here unmanaged, so it runs twice whenever another member leads"
+                ),
+                "set spec.apply.force to adopt it while this member leads, or back up its data and delete it",
+            ),
         };
         Ok(runs.then(|| Obstacle::new(Check::Unmanaged, cause, remedy)))
     }

@@ -110,7 +110,7 @@ async fn obstacle(
             Err(error) => {
                 return found(
                     format!("cannot protect {id} from deletion ({error})"),
-                    "allow the daemon to patch it",
+                    "grant the daemon the RBAC permission to patch the PVC",
                 );
             }
             Ok(()) => {}
@@ -123,9 +123,10 @@ async fn obstacle(
         return Ok(None);
     }
     let Some(parent) = parent.filter(|_| !is_renamed) else {
-        let cause =
-            format!("{id} has a generated name, so the payload would get an empty volume when it returns");
-        return found(cause, "give the PVC a fixed name, or put it into the payload itself");
+        let cause = format!(
+            "{id} has a generated name, so the payload would get an empty volume the next time it runs here"
+        );
+        return found(cause, "give the PVC a fixed name, or add it to the payload");
     };
     let may_retain = match access {
         VolumeAccess::MayRetain(may) => may,
@@ -142,12 +143,14 @@ async fn obstacle(
     }
     if volume.deleted_with.is_none() {
         let cause = format!(
-            "the operator of {parent} may delete {id} in its finalizer, and the daemon may not retain the volume"
+            "the operator of {parent} may delete {id} in its finalizer, and the daemon lacks the RBAC \
+             permission to retain its PersistentVolume"
         );
-        let remedy = "apply deploy/extra/volumes.yaml, unless that operator leaves its PVCs";
+        let remedy = "apply deploy/extra/volumes.yaml, unless that operator keeps its PVCs";
         return Ok(Some(Obstacle::new(Check::Volumes, cause, remedy).at_most(Severity::Warning)));
     }
-    let cause =
-        format!("{id} would be deleted with {parent}, and the daemon may not retain its PersistentVolume");
-    found(cause, "apply deploy/extra/volumes.yaml, or mark it so that its controller keeps it")
+    let cause = format!(
+        "{id} would be deleted with {parent}, and the daemon lacks the RBAC permission to retain its PersistentVolume"
+    );
+    found(cause, "apply deploy/extra/volumes.yaml, or configure that resource to keep its PVCs")
 }

@@ -70,7 +70,7 @@ impl Cluster {
         reach: Reach,
     ) -> Result<Option<String>, ApiError> {
         let Some(kind) = catalog.get(&gate.group, &gate.version, &gate.kind) else {
-            return Ok(Some(format!("this cluster serves no kind {} in {}", gate.kind, api_version(gate))));
+            return Ok(Some(format!("this cluster has no kind {} in {}", gate.kind, api_version(gate))));
         };
         let namespace = match kind.namespaced {
             true => gate.namespace.clone().unwrap_or_else(|| home.to_owned()),
@@ -80,7 +80,7 @@ impl Cluster {
         let id = ObjectId { group, kind: gate.kind.clone(), namespace, name };
         if id.namespace != home && !reach.cross_namespace {
             return Ok(Some(format!(
-                "{id} is not in the MultiCluster's namespace {home}: start flagship with --allow-cross-namespace"
+                "{id} is not in the MultiCluster's namespace {home}: start the daemon with --allow-cross-namespace"
             )));
         }
         let api = self.api(&kind.resource, &id.namespace);

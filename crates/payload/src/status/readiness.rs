@@ -27,7 +27,9 @@ pub fn assess(kind: &GroupKind, object: &Value) -> Readiness {
     if let (Some(seen), Some(now)) = (status["observedGeneration"].as_i64(), generation)
         && seen < now
     {
-        return waiting(format!("generation {now} has not been looked at (only {seen})"));
+        return waiting(format!(
+            "its controller has not observed generation {now} yet (observedGeneration is {seen})"
+        ));
     }
     if let Some(readiness) = integrations::all().find_map(|one| one.readiness((kind, object))) {
         return readiness.map_or_else(waiting, |()| Readiness::Ready);
@@ -50,12 +52,12 @@ pub fn assess(kind: &GroupKind, object: &Value) -> Readiness {
         _ if expected().next().is_some() => match expected().find_map(|which| condition(status, which)) {
             None => waiting(match condition(status, "Synced") {
                 Some(synced) if synced["status"] == "False" => message(synced),
-                _ => "its controller has not looked at it".into(),
+                _ => "its controller has not reconciled it yet".into(),
             }),
             Some(ready)
                 if ready["observedGeneration"].as_i64().is_some_and(|seen| Some(seen) < generation) =>
             {
-                waiting("its controller has not looked at the last change")
+                waiting("its controller has not reconciled the latest change yet")
             }
             Some(synced) if synced["type"] != "Ready" && synced["status"] != "True" => {
                 waiting(message(synced))
@@ -95,7 +97,7 @@ fn deployment(object: &Value) -> Readiness {
         return Readiness::Failed(message(stuck));
     }
     if status["observedGeneration"].is_null() {
-        return waiting("its controller has not looked at it");
+        return waiting("its controller has not reconciled it yet");
     }
     let wanted = count(&spec["replicas"], 1);
     let [all, updated, ready, available] =
@@ -105,7 +107,7 @@ fn deployment(object: &Value) -> Readiness {
         return waiting(format!("{updated} of {wanted} replicas are updated"));
     }
     if all > updated {
-        return waiting(format!("{} old replicas are left", all - updated));
+        return waiting(format!("{} old replicas are pending termination", all - updated));
     }
     if available < wanted {
         return waiting(format!("{available} of {wanted} replicas are available"));
@@ -119,7 +121,7 @@ fn deployment(object: &Value) -> Readiness {
 fn stateful_set(object: &Value) -> Readiness {
     let (spec, status) = (&object["spec"], &object["status"]);
     if status["observedGeneration"].is_null() {
-        return waiting("its controller has not looked at it");
+        return waiting("its controller has not reconciled it yet");
     }
     let wanted = count(&spec["replicas"], 1);
     let [all, ready, current, updated] =
@@ -128,7 +130,7 @@ fn stateful_set(object: &Value) -> Readiness {
         return waiting(format!("{ready} of {wanted} replicas are ready"));
     }
     if all > wanted {
-        return waiting(format!("{} replicas too many", all - wanted));
+        return waiting(format!("{} surplus replicas are pending termination", all - wanted));
     }
     if spec["updateStrategy"]["type"] == "OnDelete" {
         return Readiness::Ready;
@@ -149,7 +151,7 @@ fn stateful_set(object: &Value) -> Readiness {
 fn daemon_set(object: &Value) -> Readiness {
     let status = &object["status"];
     if status["observedGeneration"].is_null() {
-        return waiting("its controller has not looked at it");
+        return waiting("its controller has not reconciled it yet");
     }
     let wanted = count(&status["desiredNumberScheduled"], 0);
     let on_delete = object["spec"]["updateStrategy"]["type"] == "OnDelete";
@@ -177,7 +179,7 @@ fn replica_set(object: &Value) -> Readiness {
     let [all, ready] = ["replicas", "readyReplicas"].map(|key| count(&status[key], 0));
     match () {
         () if ready < wanted => waiting(format!("{ready} of {wanted} replicas are ready")),
-        () if all > wanted => waiting(format!("{} replicas too many", all - wanted)),
+        () if all > wanted => waiting(format!("{} surplus replicas are pending termination", all - wanted)),
         () => Readiness::Ready,
     }
 }
@@ -189,7 +191,9 @@ fn job(status: &Value) -> Readiness {
     match () {
         () if holds(condition(status, "Complete")) => Readiness::Ready,
         () if !status["startTime"].is_string() => waiting("it has not started"),
-        () if status["ready"] == 0 && count(&status["succeeded"], 0) == 0 => waiting("none of its pods runs"),
+        () if status["ready"] == 0 && count(&status["succeeded"], 0) == 0 => {
+            waiting("none of its pods is ready")
+        }
         () => Readiness::Ready,
     }
 }
@@ -223,7 +227,7 @@ fn crd(status: &Value) -> Readiness {
     }
     match holds(condition(status, "Established")) {
         true => Readiness::Ready,
-        false => waiting("it is not established"),
+        false => waiting("the CRD is not established yet"),
     }
 }
 
@@ -262,7 +266,7 @@ mod tests {
     fn deployments() {
         let with =
             |status: Value| json!({"metadata": {"generation": 2}, "spec": {"replicas": 3}, "status": status});
-        in_progress("Deployment.apps", with(json!({})), "not looked");
+        in_progress("Deployment.apps", with(json!({})), "not reconciled");
         in_progress("Deployment.apps", with(json!({"observedGeneration": 1})), "generation 2");
         let mut status = json!({"observedGeneration": 2, "replicas": 4, "updatedReplicas": 2});
         in_progress("Deployment.apps", with(status.clone()), "2 of 3 replicas are updated");
@@ -300,7 +304,7 @@ mod tests {
 
     #[test]
     fn instances_and_claims_are_ready_only_when_they_say_so() {
-        in_progress("Database.kro.run", json!({}), "not looked");
+        in_progress("Database.kro.run", json!({}), "not reconciled");
         let older = |status: &str| json!({"status": {"conditions": [{"type": "InstanceSynced", "status": status, "message": "busy"}]}});
         in_progress("Database.kro.run", older("False"), "busy");
         assert_eq!(judge("Database.kro.run", older("True")), Readiness::Ready);
@@ -314,7 +318,7 @@ mod tests {
             claim(json!({"type": "Synced", "status": "False", "message": "refused"})),
             "refused",
         );
-        in_progress("Database.example.com", ready(1), "last change");
+        in_progress("Database.example.com", ready(1), "latest change");
         assert_eq!(judge("Database.example.com", ready(2)), Readiness::Ready);
         assert_eq!(judge("Database.example.com", json!({})), Readiness::Ready);
     }

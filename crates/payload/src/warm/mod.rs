@@ -78,7 +78,9 @@ impl Warmth {
                 AFTER_FAILURE
             }
             Pull::UnderWay | Pull::Retrying(_) if since.elapsed() >= MAX_PULL => {
-                self.failed.entry(task.clone()).or_insert_with(|| "the images within an hour".into());
+                self.failed
+                    .entry(task.clone())
+                    .or_insert_with(|| "the images (timed out after an hour)".into());
                 AFTER_FAILURE
             }
             Pull::Retrying(error) => {
@@ -145,7 +147,10 @@ impl Cluster {
         let hint = |task: &Task| {
             let secret = wanted.get(task)?.secret_in(plan);
             Some(secret.map_or_else(String::new, |name| {
-                format!(": pull Secret {name} is only applied at promotion, so create it outside the payload")
+                format!(
+                    ": the image pull Secret {name} is only applied when this member becomes leader, so \
+                     create it outside the payload"
+                )
             }))
         };
         self.collect_pulls(&pods, owner, hint, warmth).await?;
@@ -157,7 +162,7 @@ impl Cluster {
         }
         let spare = self.spare_pods(plan, nodes.len() as u64).await?;
         if spare == Some(0) && warmth.pulling.is_empty() {
-            blocked.insert("the ResourceQuota allows no pod beyond those that the payload needs".into());
+            blocked.insert("cannot pre-pull images: the ResourceQuota allows no pods beyond those that the payload needs".into());
         }
         let spare = spare.and_then(|spare| usize::try_from(spare).ok()).unwrap_or(MAX_PULLING);
         let limit = MAX_PULLING.min(warmth.pulling.len().saturating_add(spare));
@@ -170,7 +175,7 @@ impl Cluster {
             // The API server refuses a workload with malformed placement, and the standby's dry run reports that.
             let Ok(pod) = serde_json::from_value(puller.pod(&task.0, owner, uid)) else { continue };
             match self
-                .call(Verb::Apply, "a pod that pulls images", pods.create(&PostParams::default(), &pod))
+                .call(Verb::Apply, "an image pre-pull pod", pods.create(&PostParams::default(), &pod))
                 .await
             {
                 Ok(_) => drop(warmth.pulling.insert(task, Instant::now())),
@@ -191,7 +196,7 @@ impl Cluster {
         warmth: &mut Warmth,
     ) -> Result<(), ApiError> {
         let selector = ListParams::default().labels(&format!("{WARMS_LABEL}={}", owner.label()));
-        let listed = self.ask(Verb::List, "pods that pull images", || pods.list(&selector)).await?.items;
+        let listed = self.ask(Verb::List, "image pre-pull pods", || pods.list(&selector)).await?.items;
         let mut pulling = BTreeMap::new();
         for pod in listed.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
@@ -221,15 +226,12 @@ impl Cluster {
 fn out_of_reach(plan: &Plan) -> Option<String> {
     let mut others = plan.objects().iter().filter(|object| object.id.namespace != plan.owner().namespace);
     let workload = others.find(|object| running_pod_spec(&object.id, &object.manifest()).is_some())?;
-    Some(format!("images are not pulled for workloads in other namespaces, such as {}", workload.id))
+    Some(format!("images are not pre-pulled for workloads in other namespaces, such as {}", workload.id))
 }
 
-/// Drops the pod's generated name, which would make each repeated refusal look new, and the RBAC hint where admission refused.
+/// Drops the pod's generated name, which would make each repeated refusal look new.
 fn reworded(mut error: ApiError) -> ApiError {
-    if let ApiError::Refused { message, hint, .. } = &mut error {
-        if !message.contains("cannot create resource") {
-            *hint = "";
-        }
+    if let ApiError::Refused { message, .. } = &mut error {
         let mut pieces = message.split(pod::NAME_PREFIX);
         let first = pieces.next().unwrap_or_default().to_owned();
         *message = pieces.fold(first, |text, piece| {

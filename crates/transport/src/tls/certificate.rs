@@ -18,21 +18,26 @@ const MAX_BYTES: usize = 65_000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeafError {
     /// Not readable.
-    #[error("the certificate cannot be read")]
+    #[error("the certificate cannot be parsed")]
     Unreadable,
     /// No peer would accept the handshake.
     #[error(
-        "the certificate has {0} bytes, and a TLS handshake carries at most {MAX_BYTES}: spread its URIs over several certificates"
+        "the certificate is {0} bytes, above the TLS handshake limit of {MAX_BYTES}: split its URIs across \
+         several certificates"
     )]
     TooLarge(usize),
     /// An RSA key.
     #[error(
-        "the certificate has an RSA key, only ECDSA P-256 and Ed25519 are taken: issue it again with: flagship pki add-member --fleet CALLSIGN --member NAME --out DIR --force; with cert-manager: privateKey: {{algorithm: ECDSA, size: 256}}"
+        "the certificate has an RSA key, but only ECDSA P-256 and Ed25519 are supported. Reissue it: \
+         flagship pki add-member --fleet CALLSIGN --member NAME --out DIR --force; with cert-manager, set \
+         privateKey: {{algorithm: ECDSA, size: 256}}"
     )]
     Rsa,
     /// No member's name in it.
     #[error(
-        "the certificate carries no URI spiffe://<trust-domain>/fleet/<callsign>/member/<name>, and no single URI spiffe://<trust-domain>/cluster/<name>: issue one with: flagship pki add-member --fleet CALLSIGN --member NAME --out DIR"
+        "the certificate has neither a URI SAN spiffe://<trust-domain>/fleet/<callsign>/member/<name> nor a \
+         single URI SAN spiffe://<trust-domain>/cluster/<name>. Issue one that does: flagship pki \
+         add-member --fleet CALLSIGN --member NAME --out DIR"
     )]
     NoIdentity,
 }

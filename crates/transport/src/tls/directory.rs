@@ -43,10 +43,11 @@ pub enum TlsError {
         problem: String,
     },
     /// The key is not that of the certificate.
-    #[error("{} is not the key of the certificate beside it: put a certificate and the key that was issued with it there", .0.display())]
+    #[error("the private key {} does not match the certificate in the same directory: install a certificate and \
+         key that were issued together", .0.display())]
     KeyMismatch(PathBuf),
     /// The certificate is for another member of the same fleet.
-    #[error("the certificate here is that of {found}, not of {member} ({})", file.display())]
+    #[error("the certificate is for {found}, not for {member} ({})", file.display())]
     OtherMember {
         /// Which file.
         file: PathBuf,
@@ -56,7 +57,7 @@ pub enum TlsError {
         member: MemberName,
     },
     /// The certificate is for a member of the same name in another fleet.
-    #[error("the callsign is {callsign}, but the certificate here is for fleet {found} ({})", file.display())]
+    #[error("the callsign is {callsign}, but the certificate is for fleet {found} ({})", file.display())]
     OtherFleet {
         /// Which file.
         file: PathBuf,
@@ -69,7 +70,9 @@ pub enum TlsError {
     #[error("{} {NAME_CONSTRAINTS}", .0.display())]
     NameConstraints(PathBuf),
     /// The certificate is for another member of another fleet.
-    #[error("{} is for {found}, not for member {member} of fleet {callsign}. Check the cluster, the name and the callsign; a further fleet needs a certificate of its own, in {callsign}/{member}/ under --tls-dir", file.display())]
+    #[error("{} is for {found}, not for member {member} of fleet {callsign}. Check the cluster, the name and \
+         the callsign; each additional fleet needs its own certificate in {callsign}/{member}/ under \
+         --tls-dir", file.display())]
     WrongIdentity {
         /// Which file.
         file: PathBuf,
@@ -81,7 +84,8 @@ pub enum TlsError {
         member: MemberName,
     },
     /// The certificate was signed by an authority that is not in `ca.crt`.
-    #[error("{} was not signed by one of the authorities beside it (ca.crt, or SPIRE's bundle): take both files from the same issuer", .0.display())]
+    #[error("{} is not signed by any CA in the same directory (ca.crt, or SPIRE's bundle): use a certificate \
+         and CA from the same issuer", .0.display())]
     NotSigned(PathBuf),
 }
 
@@ -97,19 +101,20 @@ fn holder(callsign: &Callsign, member: &MemberName) -> String {
 /// it is another's. Which cluster and Secret that is only the command line knows, and so it is with who
 /// issued it: a certificate from another issuer would cut the member off.
 pub(crate) fn renewal(callsign: &str, member: impl Display, to: Option<&Path>) -> String {
-    let to =
-        to.map_or("the directory that its daemon reads (--tls-dir)".into(), |to| to.display().to_string());
+    let to = to.map_or("the daemon's --tls-dir".into(), |to| to.display().to_string());
     if callsign.parse().as_ref().is_ok_and(Callsign::is_scoped) {
         return format!(
-            "if cert-manager or SPIRE issued it, have that renew it; otherwise renew it with: \
-             flagship pki add-cluster --cluster {member} --out pki-clusters --force; pki-clusters is where the clusters' \
-             ca.key is kept. Then apply pki-clusters/{member}/secret.yaml, or copy the files beside it to {to}; no restart is needed"
+            "renew it through cert-manager or SPIRE if they issued it; otherwise run: flagship pki \
+             add-cluster --cluster {member} --out pki-clusters --force; pki-clusters is the directory with \
+             the clusters' ca.key. Then apply pki-clusters/{member}/secret.yaml, or copy that directory's \
+             files to {to}; no restart is needed"
         );
     }
     format!(
-        "if cert-manager or SPIRE issued it, have that renew it; otherwise renew it with: \
-         flagship pki add-member --fleet {callsign} --member {member} --out pki --force; pki is where the fleet's ca.key is \
-         kept. Then copy pki/{member}/* to {to}; no restart is needed. For a pod the commands are printed by: flagship check"
+        "renew it through cert-manager or SPIRE if they issued it; otherwise run: flagship pki add-member \
+         --fleet {callsign} --member {member} --out pki --force; pki is the directory with the fleet's \
+         ca.key. Then copy pki/{member}/* to {to}; no restart is needed. To get the commands for a pod, \
+         run: flagship check"
     )
 }
 
@@ -204,8 +209,8 @@ impl TlsDirectory {
         };
         let malformed = |problem: String| TlsError::Malformed { file: file.clone(), problem };
         let first = CertificateDer::pem_slice_iter(&content).next();
-        let first = first.ok_or_else(|| malformed("holds no certificate in PEM".into()))?;
-        let first = first.map_err(|e| malformed(format!("is not a list of certificates in PEM: {e}")))?;
+        let first = first.ok_or_else(|| malformed("contains no PEM certificate".into()))?;
+        let first = first.map_err(|e| malformed(format!("is not a valid PEM certificate file: {e}")))?;
         Leaf::read(&first).map(Some).map_err(|e| malformed(format!("cannot be used: {e}")))
     }
 
@@ -238,7 +243,7 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     if content.len() as u64 > MAX_TLS_FILE_BYTES {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("is larger than {MAX_TLS_FILE_BYTES} bytes"),
+            format!("the file is larger than {MAX_TLS_FILE_BYTES} bytes"),
         ));
     }
     Ok(content)
@@ -272,14 +277,14 @@ mod tests {
             ("federation".parse().unwrap(), "newyork".parse().unwrap());
         let ours = renewal(callsign.as_str(), &member, Some(Path::new("/srv/tls")));
         check(&ours, 1);
-        assert!(ours.starts_with("if cert-manager or SPIRE issued it"), "{ours}");
+        assert!(ours.starts_with("renew it through cert-manager or SPIRE if they issued it"), "{ours}");
         let theirs = renewal(callsign.as_str(), "ITS-NAME", None);
         check(&theirs, 1);
         let of_cluster = renewal("shop/web", "east", None);
         check(&of_cluster, 1);
         assert!(of_cluster.contains("add-cluster --cluster east"), "{of_cluster}");
         assert!(ours.contains("copy pki/newyork/* to /srv/tls;"), "{ours}");
-        assert!(theirs.contains("copy pki/ITS-NAME/* to the directory that its daemon reads"), "{theirs}");
+        assert!(theirs.contains("copy pki/ITS-NAME/* to the daemon's --tls-dir"), "{theirs}");
         check(&super::super::certificate::LeafError::Rsa.to_string(), 1);
     }
 }

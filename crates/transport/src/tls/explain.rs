@@ -11,8 +11,7 @@ use super::directory::renewal;
 use super::material::CertificateInfo;
 use super::trust::{NAME_CONSTRAINTS, breaks_name_constraints};
 
-const NOT_OUR_FLEET: &str = "no member of our fleet listens there: it has not started yet, spec.callsign differs, or \
-    the address is another's";
+const NOT_OUR_FLEET: &str = "no member of this fleet is listening there: it has not started yet, its spec.callsign differs, or the address is wrong";
 
 /// A failed handshake, for people and metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,12 +38,13 @@ pub(crate) fn explain_dial(error: &io::Error, own: &CertificateInfo) -> Explanat
         // A member with such a certificate does not start.
         Some(Error::InvalidCertificate(CertificateError::Other(other))) if other.0.is::<LeafError>() => (
             RefusalReason::NoMember,
-            "its certificate is no member's: something else uses this address and port, or a load balancer ends TLS".into(),
+            "the peer's certificate is not a Flagship member's: another service uses this address and port, \
+             or a load balancer terminates TLS".into(),
         ),
         // Nothing else changes the first bytes of a connection.
         Some(Error::AlertReceived(AlertDescription::DecodeError)) => (
             RefusalReason::ProxyProtocol,
-            "it got other bytes than were sent, as from a load balancer that speaks the PROXY protocol".into(),
+            "the peer received altered data, typically from a load balancer that adds a PROXY protocol header".into(),
         ),
         _ => return explain(error, Some(own)),
     };
@@ -56,19 +56,21 @@ fn certificate(problem: &CertificateError, own: Option<&CertificateInfo>) -> Exp
     let sentence = match problem {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             reason = RefusalReason::ForeignAuthority;
-            "its certificate was signed by an authority that is not in our ca.crt: \
-             it belongs to another fleet, or ca.crt must hold both authorities during a change"
+            "the peer's certificate is signed by a CA that is not in the local ca.crt: the peer belongs to \
+             another fleet, or ca.crt needs both CAs during a CA rotation"
                 .to_owned()
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             reason = RefusalReason::Expired;
             let callsign = own.map_or("CALLSIGN", |own| own.callsign.as_str());
             let renewal = renewal(callsign, "ITS-NAME", None);
-            format!("{problem}: its certificate has expired and the grace is over; {renewal}")
+            format!("the peer's certificate has expired and the grace period is over ({problem}); {renewal}")
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             reason = RefusalReason::Expired;
-            format!("{problem}: its certificate is not valid yet; compare the clocks of both clusters")
+            format!(
+                "the peer's certificate is not valid yet ({problem}): compare the clocks of both clusters"
+            )
         }
         CertificateError::NotValidForName => {
             reason = RefusalReason::Code(CloseCode::WrongCallsign);
@@ -76,21 +78,21 @@ fn certificate(problem: &CertificateError, own: Option<&CertificateInfo>) -> Exp
         }
         CertificateError::Revoked => {
             reason = RefusalReason::Code(CloseCode::CertificateRevoked);
-            "its certificate is in our crl.pem: it was revoked".to_owned()
+            "the peer's certificate is revoked in the local crl.pem".to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "its certificate is not for both ends of a link: extended key usage must hold clientAuth and serverAuth"
+            "the extended key usage of the peer's certificate must include clientAuth and serverAuth"
                 .to_owned()
         }
         _ if breaks_name_constraints(problem) => {
             reason = RefusalReason::NameConstraints;
-            format!("its certificate {NAME_CONSTRAINTS}")
+            format!("the peer's certificate {NAME_CONSTRAINTS}")
         }
         CertificateError::Other(other) => match other.0.downcast_ref::<LeafError>() {
             Some(leaf) => leaf.to_string(),
-            None => format!("its certificate cannot be used: {}", other.0),
+            None => format!("the peer's certificate is invalid: {}", other.0),
         },
-        other => format!("its certificate cannot be used: {other}"),
+        other => format!("the peer's certificate is invalid: {other}"),
     };
     Explanation { reason, sentence }
 }
@@ -100,33 +102,37 @@ fn alert_received(alert: AlertDescription, own: Option<&CertificateInfo>) -> Exp
     let sentence = match alert {
         AlertDescription::UnknownCA => {
             reason = RefusalReason::ForeignAuthority;
-            "it does not know the authority that signed our certificate: it belongs to another fleet, \
-             or its ca.crt must hold both authorities during a change"
+            "the peer does not trust the CA that signed the local certificate: the peer belongs to another \
+             fleet, or its ca.crt needs both CAs during a CA rotation"
                 .to_owned()
         }
         AlertDescription::CertificateExpired => {
             reason = RefusalReason::Expired;
             format!(
-                "it refuses our certificate as expired or not valid yet: compare the clocks of both clusters; {}",
+                "the peer rejected the local certificate as expired or not valid yet: compare the clocks of \
+                 both clusters. If it has expired, {}",
                 own.map_or_else(|| renewal("CALLSIGN", "NAME", None), CertificateInfo::renewal)
             )
         }
         AlertDescription::CertificateRevoked => {
             reason = RefusalReason::Code(CloseCode::CertificateRevoked);
-            "it refuses our certificate: it was revoked".to_owned()
+            "the peer rejected the local certificate as revoked".to_owned()
         }
         AlertDescription::UnrecognisedName => {
             reason = RefusalReason::Code(CloseCode::WrongCallsign);
             NOT_OUR_FLEET.to_owned()
         }
-        AlertDescription::CertificateRequired => "it wants a certificate and got none".to_owned(),
+        AlertDescription::CertificateRequired => {
+            "the peer requires a client certificate and received none".to_owned()
+        }
         AlertDescription::CertificateUnknown
         | AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate => {
-            "it refuses our certificate: its log says why; flagship pki show DIR/MEMBER shows what is in ours"
+            "the peer rejected the local certificate; its log has the reason. To inspect the certificate, \
+             run: flagship pki show DIR/MEMBER"
                 .to_owned()
         }
-        other => format!("it ended the handshake: {other:?}"),
+        other => format!("the peer aborted the TLS handshake: {other:?}"),
     };
     Explanation { reason, sentence }
 }
@@ -156,16 +162,15 @@ pub(crate) fn is_broken(error: &io::Error) -> bool {
 fn protocol(error: &Error) -> String {
     match error {
         Error::InvalidMessage(_) => {
-            "it does not speak TLS (plain text or random bytes): something else uses this address and port"
-                .to_owned()
+            "the peer sent data that is not TLS: another service uses this address and port".to_owned()
         }
         Error::NoCertificatesPresented => {
-            "it showed no certificate: every member needs one, from cert-manager, SPIRE or: \
-             flagship pki add-member --fleet CALLSIGN --member NAME --out DIR"
+            "the peer presented no certificate. Issue one with cert-manager or SPIRE, or run: flagship pki \
+             add-member --fleet CALLSIGN --member NAME --out DIR"
                 .to_owned()
         }
         Error::PeerIncompatible(problem) => {
-            format!("it speaks TLS, but not ours (1.3 is needed): {problem:?}")
+            format!("the peer's TLS version or settings are incompatible (TLS 1.3 is required): {problem:?}")
         }
         other => format!("TLS failed: {other}"),
     }
@@ -173,9 +178,9 @@ fn protocol(error: &Error) -> String {
 
 fn stream(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => "it closed the connection during the TLS handshake".to_owned(),
+        io::ErrorKind::UnexpectedEof => "the peer closed the connection during the TLS handshake".to_owned(),
         io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
-            "it reset the connection during the handshake".to_owned()
+            "the peer reset the connection during the handshake".to_owned()
         }
         _ => format!("the connection failed: {error}"),
     }

@@ -62,7 +62,7 @@ impl CertificateInfo {
         let renew = names.advice().map_or_else(|| self.renewal(), str::to_owned);
         let Ok(left) = self.not_after.duration_since(now) else {
             return Some(format!(
-                "{} has expired: peers let it in for a while only; {renew}",
+                "{} has expired, and peers accept it only for a grace period; {renew}",
                 file.display()
             ));
         };
@@ -124,7 +124,7 @@ impl TlsMaterial {
         let key_file = files.dir.join(files.names.key);
         let key = PrivateKeyDer::from_pem_slice(&files.key).map_err(|e| TlsError::Malformed {
             file: key_file.clone(),
-            problem: format!("holds no private key in PEM: {e}"),
+            problem: format!("contains no PEM private key: {e}"),
         })?;
         let (server, client) = configurations(&provider, &trust, &chain, &key).map_err(|e| match e {
             rustls::Error::InconsistentKeys(_) => TlsError::KeyMismatch(key_file),
@@ -147,8 +147,8 @@ fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     let malformed = |problem: String| TlsError::Malformed { file: file.to_owned(), problem };
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
-        .map_err(|e| malformed(format!("is not a list of certificates in PEM: {e}")))?;
-    if found.is_empty() { Err(malformed("holds no certificate in PEM".into())) } else { Ok(found) }
+        .map_err(|e| malformed(format!("is not a valid PEM certificate file: {e}")))?;
+    if found.is_empty() { Err(malformed("contains no PEM certificate".into())) } else { Ok(found) }
 }
 
 /// Those of both files. A bad one is refused here, where its file is known.
@@ -160,7 +160,7 @@ fn authorities(files: &TlsFiles) -> Result<Vec<CertificateDer<'static>>, TlsErro
         for der in certificates(&file, pem)? {
             webpki::anchor_from_trusted_cert(&der).map_err(|e| TlsError::Malformed {
                 file: file.clone(),
-                problem: format!("holds a certificate that cannot be an authority: {e}"),
+                problem: format!("contains a certificate that is not a valid CA: {e}"),
             })?;
             all.push(der);
         }
@@ -173,7 +173,7 @@ fn revocation_lists(files: &TlsFiles) -> Result<Vec<CertificateRevocationListDer
     CertificateRevocationListDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(|e| {
         TlsError::Malformed {
             file: files.dir.join("crl.pem"),
-            problem: format!("is not a list of revocation lists in PEM: {e}"),
+            problem: format!("is not a valid PEM revocation list (CRL) file: {e}"),
         }
     })
 }
@@ -187,7 +187,7 @@ fn for_another(leaf: &Leaf, file: PathBuf, callsign: &Callsign, member: &MemberN
             None => TlsError::Malformed {
                 file,
                 problem: format!(
-                    "needs one URI spiffe://<trust-domain>/cluster/{member}, and is for {}",
+                    "needs a single URI SAN spiffe://<trust-domain>/cluster/{member}, but is for {}",
                     leaf.names()
                 ),
             },
@@ -221,15 +221,14 @@ fn own_chain_problem(
             Ok(()) => {}
             Err(CertificateError::UnknownIssuer) => return Ok(Some(TlsError::NotSigned(file.to_owned()))),
             Err(CertificateError::InvalidPurpose) => {
-                let problem =
-                    "must be good for both ends of a link: extended key usage clientAuth and serverAuth";
+                let problem = "must have the extended key usages clientAuth and serverAuth";
                 return Err(malformed(problem.into()));
             }
             Err(CertificateError::NotValidYetContext { .. }) => {
                 return Err(malformed("is not valid yet: check this machine's clock".into()));
             }
             Err(CertificateError::Revoked) => {
-                return Err(malformed("was revoked by crl.pem beside it".into()));
+                return Err(malformed("is revoked by the crl.pem in the same directory".into()));
             }
             Err(error) if breaks_name_constraints(&error) => {
                 return Err(TlsError::NameConstraints(file.to_owned()));

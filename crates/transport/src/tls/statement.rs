@@ -68,7 +68,7 @@ impl StatementKey {
         match signer.sign(&signing_input(kind, &self.callsign, &bytes)) {
             Ok(signature) => Some(Proof { bytes: bytes.into(), signature: signature.into(), leaf }),
             Err(error) => {
-                debug!(%error, "a statement cannot be signed");
+                debug!(%error, "cannot sign a membership statement");
                 None
             }
         }
@@ -124,12 +124,12 @@ impl StatementVerifier {
     ) -> Result<(), String> {
         let at = Duration::from_millis(signed_at_ms(kind, &proof.bytes).map_err(|e| e.to_string())?);
         if at.is_zero() {
-            return Err("it does not say when it was signed".into());
+            return Err("it has no signing time".into());
         }
         if at > now.duration_since(UNIX_EPOCH).unwrap_or_default().saturating_add(MAX_AHEAD) {
-            return Err("it was signed more than a day ahead of this member's clock".into());
+            return Err("its signing time is more than a day ahead of this member's clock".into());
         }
-        let chain = chain(&proof.leaf).ok_or("its certificate cannot be read")?;
+        let chain = chain(&proof.leaf).ok_or("its certificate cannot be parsed")?;
         let (leaf, intermediates) = chain.split_first().ok_or("it carries no certificate")?;
         let facts = Leaf::read(leaf).map_err(|e| e.to_string())?;
         if facts.trust_domain_for(&self.callsign, owner) != Some(&self.trust_domain) {
@@ -140,11 +140,11 @@ impl StatementVerifier {
             &signing_input(kind, &self.callsign, &proof.bytes),
             &proof.signature,
         ) {
-            return Err("its signature is not that of its certificate".into());
+            return Err("its signature does not match its certificate".into());
         }
         let at = UnixTime::since_unix_epoch(at);
         let chained = self.trust.verify_leaf(leaf, &facts, intermediates, Usage::Client, at);
-        chained.map_err(|e| format!("its certificate is not believed as of then: {e}"))
+        chained.map_err(|e| format!("its certificate was not valid at the time of signing: {e}"))
     }
 }
 

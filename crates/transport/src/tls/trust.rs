@@ -59,12 +59,12 @@ impl Trust {
             .iter()
             .map(|der| anchor_from_trusted_cert(der).map(|anchor| anchor.to_owned()))
             .collect::<Result<_, _>>()
-            .map_err(|e| ("ca.crt", format!("holds a certificate that cannot be an authority: {e}")))?;
+            .map_err(|e| ("ca.crt", format!("contains a certificate that is not a valid CA: {e}")))?;
         let revoked = lists
             .iter()
             .map(|der| OwnedCertRevocationList::from_der(der).map(CertRevocationList::from))
             .collect::<Result<_, _>>()
-            .map_err(|e| ("crl.pem", format!("holds a revocation list that cannot be read: {e}")))?;
+            .map_err(|e| ("crl.pem", format!("contains an invalid revocation list (CRL): {e}")))?;
         Ok(Self { anchors, revoked, algorithms, grace, issued: Mutex::default() })
     }
 
@@ -189,9 +189,9 @@ fn digest(leaf: &CertificateDer<'_>, usage: Usage) -> [u8; 32] {
 }
 
 /// What is said of a certificate that [`breaks_name_constraints`]: the verifier matches no URI against a constraint.
-pub(super) const NAME_CONSTRAINTS: &str = "is ruled out by the name constraints of its authority. A member is named by a \
-    URI, which passes no constraint on URIs, not even one that permits it. Issue the certificates of all members from one \
-    authority without such constraints";
+pub(super) const NAME_CONSTRAINTS: &str = "violates the name constraints of its CA. Members are identified by URI, and any URI name constraint is \
+     rejected, even one that permits the URI: issue all members' certificates from one CA without such \
+     constraints";
 
 /// Whether an authority of the chain may not issue for the names in it.
 pub(super) fn breaks_name_constraints(error: &CertificateError) -> bool {

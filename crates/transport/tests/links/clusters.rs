@@ -115,7 +115,7 @@ async fn a_statement_counts_for_its_signer_and_its_fleet_only() {
     for message in [of_north("north", "blog/web"), of_north("south", WEB), good.clone()] {
         west.attachment.links.send(to_east, message);
     }
-    assert!(east.warning().await.contains("its signature is not that of its certificate"));
+    assert!(east.warning().await.contains("its signature does not match its certificate"));
     assert_eq!(east.message().await, good);
     assert_eq!(east.transport.stats().statements_refused, 2);
 }

@@ -212,12 +212,8 @@ async fn what_hinders_an_attachment_says_what_to_do() {
     assert!(matches!(missing, AttachError::Tls(TlsError::Missing { .. })), "{missing}");
     let paris = transport(&fleet.certify("paris"));
     for (fleet, member, words) in [
-        ("federation", "newyork", "is that of paris, not of newyork"),
-        (
-            "federatoin",
-            "paris",
-            "the callsign is federatoin, but the certificate here is for fleet federation",
-        ),
+        ("federation", "newyork", "is for paris, not for newyork"),
+        ("federatoin", "paris", "the callsign is federatoin, but the certificate is for fleet federation"),
         ("empire", "newyork", "is for spiffe://flagship/fleet/federation/member/paris"),
     ] {
         let said = paris.attach(endpoint(fleet, member, 0)).await.err().unwrap().to_string();
@@ -233,7 +229,7 @@ async fn a_member_that_dials_itself_is_told_quietly() {
     a.attachment.links.connect(&a.address());
     let (failure, reason) = a.connect_failed().await;
     assert_eq!(failure, ConnectFailure::Rejected(CloseCode::IdentityMismatch), "{reason}");
-    assert!(reason.contains("dialled itself"), "{reason}");
+    assert!(reason.contains("connected to its own address"), "{reason}");
     a.nothing_happens().await;
 }
 
@@ -316,5 +312,5 @@ async fn whose_certificates_are_there_is_known_by_fleet() {
     assert_eq!(members("federation").await, Ok(vec!["a".into(), "witness".into()]));
     std::fs::write(root.join("tls.crt"), "nonsense").unwrap();
     let error = members("federation").await.unwrap_err();
-    assert!(error.contains("tls.crt holds no certificate in PEM"), "{error}");
+    assert!(error.contains("tls.crt contains no PEM certificate"), "{error}");
 }

@@ -44,11 +44,11 @@ async fn another_authority_is_refused_on_both_sides() {
     a.attachment.links.connect(&b.address());
     let refusal = a.refused().await;
     assert_eq!(refusal.reason, RefusalReason::ForeignAuthority);
-    assert!(refusal.sentence.contains("an authority that is not in our ca.crt"), "{refusal:?}");
+    assert!(refusal.sentence.contains("a CA that is not in the local ca.crt"), "{refusal:?}");
     assert_eq!(a.connect_failed().await.0, ConnectFailure::Unanswered);
     let refusal = b.refused().await;
     assert_eq!(refusal.reason, RefusalReason::ForeignAuthority);
-    assert!(refusal.sentence.contains("does not know the authority"), "{refusal:?}");
+    assert!(refusal.sentence.contains("does not trust the CA"), "{refusal:?}");
     // And who believes everything is refused by the acceptor.
     let frames =
         || stream::iter([hello_frame(&hello("federation", "sheffield"))]).chain(stream::pending()).boxed();
@@ -59,7 +59,7 @@ async fn another_authority_is_refused_on_both_sides() {
     };
     assert_eq!(answer, None);
     let refusal = a.refused().await;
-    assert!(!refusal.dialled && refusal.sentence.contains("not in our ca.crt"), "{refusal:?}");
+    assert!(!refusal.dialled && refusal.sentence.contains("not in the local ca.crt"), "{refusal:?}");
     still_works(&mut a, &fleet).await;
 }
 
@@ -77,14 +77,14 @@ async fn the_dialler_reads_why_its_certificate_is_refused() {
     }
     let refusal = a.refused().await;
     assert!(
-        refusal.sentence.contains("does not know the authority that signed our certificate"),
+        refusal.sentence.contains("does not trust the CA that signed the local certificate"),
         "{refusal:?}"
     );
-    assert!(b.refused().await.sentence.contains("not in our ca.crt"));
+    assert!(b.refused().await.sentence.contains("not in the local ca.crt"));
     for _ in 0..10 {
         let (failure, reason) = a.connect_failed().await;
         assert_eq!(failure, ConnectFailure::Unanswered);
-        assert!(reason.contains("does not know the authority"), "{reason}");
+        assert!(reason.contains("does not trust the CA"), "{reason}");
     }
     a.nothing_happens().await;
     assert_eq!(a.handshakes(true, "tls"), 10);
@@ -97,7 +97,11 @@ async fn a_hello_must_match_the_certificate() {
     let dir = fleet.certify("sheffield");
     let (code, sentence) = code_of(answer_to(&a, &dir, hello("federation", "paris")).await);
     assert_eq!(code, CloseCode::IdentityMismatch);
-    assert!(sentence.contains("says it is paris") && sentence.contains("member/sheffield"), "{sentence}");
+    assert!(
+        sentence.contains("member paris of fleet federation presented")
+            && sentence.contains("member/sheffield"),
+        "{sentence}"
+    );
     let refusal = a.refused().await;
     assert_eq!((refusal.reason, refusal.peer), (RefusalReason::Code(code), None));
 
@@ -132,7 +136,9 @@ async fn members_with_different_callsigns_tell_each_other() {
     let refusal = a.refused().await;
     assert_eq!(refusal.reason, RefusalReason::Code(CloseCode::WrongCallsign));
     assert!(
-        refusal.sentence.contains("newyork belongs to fleet federation, sheffield to fleet empire"),
+        refusal
+            .sentence
+            .contains("newyork belongs to fleet federation, but sheffield belongs to fleet empire"),
         "{refusal:?}"
     );
     assert_eq!(a.connect_failed().await.0, ConnectFailure::Rejected(CloseCode::WrongCallsign));
@@ -172,7 +178,7 @@ async fn rsa_keys_missing_identities_and_half_usages_are_refused() {
     let mut params = leaf_params(uri);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     sign(&fleet, &half, &params, &KeyPair::generate().unwrap());
-    let table = [(rsa, "RSA key"), (nameless, "carries no URI spiffe://"), (half, "clientAuth")];
+    let table = [(rsa, "RSA key"), (nameless, "has neither a URI SAN spiffe://"), (half, "clientAuth")];
     for (dir, words) in &table {
         let own = support::transport(dir)
             .attach(support::endpoint("federation", "sheffield", 0))
@@ -216,7 +222,7 @@ async fn every_identity_of_a_certificate_counts_until_it_outgrows_a_handshake() 
     b.attachment.links.send(link, election(1));
     assert_eq!(a.message().await, election(1));
     let refused = attach(1200).await.err().unwrap().to_string();
-    assert!(refused.contains("spread its URIs over several certificates"), "{refused}");
+    assert!(refused.contains("split its URIs across several certificates"), "{refused}");
 }
 
 #[tokio::test]
@@ -251,12 +257,12 @@ async fn an_expired_certificate_is_let_in_for_the_grace_and_then_refused() {
     gone.warning().await;
     gone.attachment.links.connect(&a.address());
     let said = gone.refused().await.sentence;
-    assert!(said.contains("refuses our certificate as expired"), "{said}");
+    assert!(said.contains("rejected the local certificate as expired"), "{said}");
     let command = "flagship pki add-member --fleet federation --member gone --out pki --force;";
     assert!(said.contains(command), "{said}");
     let refusal = a.refused().await;
     assert_eq!(refusal.reason, RefusalReason::Expired);
-    assert!(refusal.sentence.contains("the grace is over"), "{refusal:?}");
+    assert!(refusal.sentence.contains("the grace period is over"), "{refusal:?}");
     let future = fleet.certify("future");
     let key = KeyPair::generate().unwrap();
     let mut params = leaf_params("spiffe://flagship/fleet/federation/member/future");
@@ -277,7 +283,7 @@ async fn bytes_that_are_not_tls_are_refused() {
         tcp.write_all(bytes).await.unwrap();
         let refusal = a.refused().await;
         assert_eq!(refusal.reason, RefusalReason::Anonymous);
-        assert!(refusal.sentence.contains("does not speak TLS"), "{refusal:?}");
+        assert!(refusal.sentence.contains("data that is not TLS"), "{refusal:?}");
         still_works(&mut a, &fleet).await;
     }
     // And a dialler that meets something else says so.
@@ -290,7 +296,7 @@ async fn bytes_that_are_not_tls_are_refused() {
     });
     let mut a = fleet.start("newyork").await;
     a.attachment.links.connect(&flagship_types::PeerAddress::parse(&address, 1).unwrap());
-    assert!(a.refused().await.sentence.contains("does not speak TLS"));
+    assert!(a.refused().await.sentence.contains("data that is not TLS"));
     assert_eq!(a.connect_failed().await.0, ConnectFailure::Unanswered);
 }
 
@@ -335,7 +341,7 @@ async fn a_silent_peer_is_dropped_after_five_seconds() {
     assert!(took > Duration::from_millis(4900) && took < Duration::from_secs(6), "{took:?}");
     let refusal = a.refused().await;
     assert_eq!(refusal.reason, RefusalReason::Anonymous);
-    assert!(refusal.sentence.contains("said nothing for 5 s"), "{refusal:?}");
+    assert!(refusal.sentence.contains("after 5 s without receiving any data"), "{refusal:?}");
     still_works(&mut a, &fleet).await;
 }
 
@@ -373,14 +379,18 @@ async fn a_member_that_cannot_finish_tls_is_told_of() {
     let refusal = a.refused().await;
     assert_eq!(refusal.reason, RefusalReason::Handshake);
     assert!(
-        refusal.sentence.contains("did not finish it in 5 s") && refusal.sentence.contains("MTU"),
+        refusal.sentence.contains("handshake of a member timed out after 5 s")
+            && refusal.sentence.contains("MTU"),
         "{refusal:?}"
     );
     // Or the other end gives up first.
     drop(begin_tls(&a, &sni_of(&fleet)).await);
     let refusal = a.refused().await;
     assert_eq!(refusal.reason, RefusalReason::Tls);
-    assert!(refusal.sentence.contains("MTU") && !refusal.sentence.contains("said nothing"), "{refusal:?}");
+    assert!(
+        refusal.sentence.contains("MTU") && !refusal.sentence.contains("without receiving any data"),
+        "{refusal:?}"
+    );
     still_works(&mut a, &fleet).await;
 }
 
@@ -409,7 +419,7 @@ async fn a_dialler_waits_five_seconds_for_a_mute_acceptor() {
     let address = listener.local_addr().unwrap().to_string();
     let begin = Instant::now();
     a.attachment.links.connect(&flagship_types::PeerAddress::parse(&address, 1).unwrap());
-    assert!(a.refused().await.sentence.contains("said no Hello in 5 s"));
+    assert!(a.refused().await.sentence.contains("the handshake timed out after 5 s"));
     assert_eq!(a.connect_failed().await.0, ConnectFailure::Unanswered);
     assert!(begin.elapsed() < Duration::from_secs(6));
 }
@@ -422,7 +432,7 @@ async fn broken_frames_close_the_link_with_a_sentence() {
     let oversized = pb::Frame { kind: Some(pb::frame::Kind::Close(close)) }.into();
     let empty = pb::Frame { kind: None }.into();
     let again = hello_frame(&hello("federation", "sheffield"));
-    let table = [(oversized, "more than 65536 bytes"), (empty, "frame.kind"), (again, "Hello twice")];
+    let table = [(oversized, "exceeds 65536 bytes"), (empty, "frame.kind"), (again, "a second Hello")];
     for (frame, words) in table {
         let mut a = fleet.start("newyork").await;
         let frames =
@@ -449,7 +459,7 @@ async fn a_first_frame_that_is_no_hello_is_refused() {
     let frames = stream::iter([frame]).chain(stream::pending()).boxed();
     let (code, sentence) = code_of(RawPeer::open(&a, &dir, SNI, frames).await.unwrap().next().await);
     assert_eq!(code, CloseCode::ProtocolError);
-    assert!(sentence.contains("no Hello"), "{sentence}");
+    assert!(sentence.contains("not a Hello"), "{sentence}");
 }
 
 #[tokio::test]

@@ -54,10 +54,7 @@ async fn who_asks_for_another_fleet_is_not_blamed_for_its_authority() {
     b.attachment.links.connect(&a.address());
     for refusal in [a.refused().await, b.refused().await] {
         assert_eq!(refusal.reason, RefusalReason::Code(CloseCode::WrongCallsign));
-        assert!(
-            refusal.sentence.contains("no member") && !refusal.sentence.contains("authority"),
-            "{refusal:?}"
-        );
+        assert!(refusal.sentence.contains("no member") && !refusal.sentence.contains("CA"), "{refusal:?}");
     }
 }
 

@@ -65,7 +65,11 @@ async fn broken_files_leave_the_old_certificate_in_use() {
     let dir = fleet.dir.path().join("newyork");
     fs::copy(fleet.dir.path().join("sheffield/tls.key"), dir.join("tls.key")).unwrap();
     let warning = a.warning().await;
-    assert!(warning.contains("tls.key is not the key") && warning.contains("stay in use"), "{warning}");
+    assert!(
+        warning.contains("tls.key does not match the certificate")
+            && warning.contains("still using the previously loaded"),
+        "{warning}"
+    );
     fs::remove_file(dir.join("tls.crt")).unwrap();
     tokio::time::sleep(SEEN).await;
     assert_eq!(fingerprint(&a), before);
@@ -183,7 +187,7 @@ async fn statements_of_a_removed_authority_or_a_revoked_member_are_believed_no_m
         b.attachment.links.send(to_a, message.clone());
     }
     let warning = a.warning().await;
-    assert!(warning.contains("sheffield sent this member the record of paris"), "{warning}");
+    assert!(warning.contains("record attributed to paris and received from sheffield"), "{warning}");
     assert_eq!(a.message().await, of_london);
     assert_eq!(a.transport.stats().statements_refused, 2);
 }

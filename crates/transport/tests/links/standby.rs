@@ -42,7 +42,7 @@ async fn a_waiting_replica_tells_its_peers_to_dial_again() {
     for _ in 0..3 {
         let (failure, reason) = dial(&mut a, &address(&waiting)).await.unwrap();
         assert_eq!(failure, STANDBY);
-        assert!(reason.contains("this replica waits") && reason.contains("dial again"), "{reason}");
+        assert!(reason.contains("replica is on standby") && reason.contains("retry"), "{reason}");
     }
     // Neither side makes anything of it but numbers.
     a.nothing_happens().await;

@@ -92,7 +92,7 @@ async fn a_forged_statement_is_dropped_and_both_are_named() {
         b.attachment.links.send(to_a, message);
     }
     let warning = a.warning().await;
-    assert!(warning.starts_with("sheffield sent this member the record of paris"), "{warning}");
+    assert!(warning.contains("record attributed to paris and received from sheffield"), "{warning}");
     assert!(
         warning.contains("certificate of spiffe://flagship/fleet/federation/member/sheffield"),
         "{warning}"
@@ -127,7 +127,7 @@ async fn a_certificate_is_judged_as_of_the_signature() {
         b.attachment.links.send(to_a, signed(age));
     }
     let warning = a.warning().await;
-    assert!(warning.contains("paris") && warning.contains("not believed as of then"), "{warning}");
+    assert!(warning.contains("paris") && warning.contains("not valid at the time of signing"), "{warning}");
     a.nothing_happens().await;
     assert_eq!(refused(&a), 3);
 }

@@ -94,7 +94,7 @@ fn strangers_on_the_port_change_nothing() {
         world.nothing_moves("sheffield", &before, Duration::from_secs(5)).await?;
         // Anybody can knock: that is for the log, no Event.
         let log = std::fs::read_to_string(sheffield.daemon.log(&sheffield.cluster))?;
-        ensure!(log.contains("does not speak TLS"), "{log}");
+        ensure!(log.contains("data that is not TLS"), "{log}");
         let events = world.events(sheffield).await?;
         let refusals: Vec<_> = events.iter().filter(|event| event.starts_with("LinkRefused")).collect();
         ensure!(refusals.is_empty(), "a stranger makes Events: {refusals:#?}");

@@ -97,7 +97,9 @@ fn applications_are_added_without_a_certificate_or_a_restart() {
         let said = user.types("flagship status -A; flagship check -A; true").await?;
         ensure!(said.contains("default/web: twin: CallsignTaken"), "{said}");
         ensure!(
-            !["TWICE", "DUPLICATE", "unmanaged", "never heard"].iter().any(|alarm| said.contains(alarm)),
+            !["TWICE", "DUPLICATE", "unmanaged", "but belongs to", "never heard"]
+                .iter()
+                .any(|alarm| said.contains(alarm)),
             "{said}"
         );
         apply(newyork, MORE, "./more").await?;

@@ -91,7 +91,7 @@ async fn name_constraints(user: &User<'_>) -> Result<()> {
             "tls.key": key.serialize_pem()}});
     user.world.member("sheffield").cluster.apply(secret).await?;
     user.mount("sheffield").await?;
-    mistake(user, json!({}), "NameConstraints", "name constraints of its authority").await?;
+    mistake(user, json!({}), "NameConstraints", "name constraints of its CA").await?;
     eprintln!("(a certificate of an authority without them is installed)");
     user.installs("pki", "sheffield").await?;
     is_mended(user).await

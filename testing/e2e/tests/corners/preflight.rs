@@ -117,7 +117,7 @@ fn preflight_keeps_the_lead_beside_an_unmanaged_copy() {
             member.patch(&json!({"spec": {"payload": blog.to_string()}})).await?;
         }
         world.condition("sheffield", "Stalled", "True", "PayloadRefused").await?;
-        let unmanaged = "Deployment default/blog is named in the payload but runs unmanaged";
+        let unmanaged = "Deployment default/blog is in the payload but already runs here unmanaged";
         no_switchover(world, unmanaged)?;
         world.condition("sheffield", "SplitBrainProtected", "False", unmanaged).await?;
         check_fails(world, unmanaged)?;

@@ -111,7 +111,7 @@ fn wrong_certificates_are_found() {
     };
     has("no certificate found for member sheffield of fleet federation");
     has("have no CA in common");
-    has("is not its key");
+    has("does not match the certificate");
     let (_, findings) = certificates::from_directory(&dir.path().join("nothing"));
     assert!(findings[0].hint.as_ref().unwrap().contains("the fleet's ca.key"));
     std::fs::write(one.join("newyork/tls.crt"), "garbage").unwrap();

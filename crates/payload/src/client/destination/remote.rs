@@ -24,15 +24,15 @@ const KEYS: [&str; 2] = ["value", "value.yaml"];
 enum Unusable {
     #[error("cannot be read: {0}")]
     Unread(kube::Error),
-    #[error("cannot be read: the API server does not answer")]
+    #[error("cannot be read: the request to the API server timed out")]
     Mute,
-    #[error("does not exist: create it, or delete this MultiCluster and create it anew with the right name")]
+    #[error("does not exist: create it (to change the name, the MultiCluster must be recreated)")]
     Missing,
-    #[error("has no key {wanted} (it has: {known}): set secretRef.key")]
+    #[error("has no key {wanted} (found: {known}): set secretRef.key")]
     NoKey { wanted: String, known: String },
-    #[error("is no kubeconfig: {0}")]
+    #[error("is not a valid kubeconfig: {0}")]
     Invalid(String),
-    #[error("{0}. Only what stands in the kubeconfig itself is used: embed a certificate or a token")]
+    #[error("{0}, which is not allowed: embed the certificates or the token in the kubeconfig")]
     Foreign(&'static str),
 }
 
@@ -93,7 +93,10 @@ impl Remote {
         };
         match (found, &*open) {
             (Ok((text, client)), _) => {
-                info!(secret = self.secret.name, "the connection to the payload's cluster is made anew");
+                info!(
+                    secret = self.secret.name,
+                    "created a new client for the remote cluster from the kubeconfig Secret"
+                );
                 *open = Some((text, client.clone()));
                 Ok(client)
             }
@@ -129,15 +132,15 @@ fn reach(text: &[u8]) -> Result<Client, Unusable> {
 fn is_whole(kubeconfig: &Kubeconfig) -> Result<(), Unusable> {
     for user in kubeconfig.auth_infos.iter().filter_map(|user| user.auth_info.as_ref()) {
         if user.exec.is_some() || user.auth_provider.is_some() {
-            return Err(Unusable::Foreign("asks to run a program that logs in"));
+            return Err(Unusable::Foreign("uses an exec or auth-provider plugin"));
         }
         if user.token_file.is_some() || user.client_certificate.is_some() || user.client_key.is_some() {
-            return Err(Unusable::Foreign("names files for its user"));
+            return Err(Unusable::Foreign("refers to a token, certificate or key file"));
         }
     }
     let clusters = kubeconfig.clusters.iter().filter_map(|cluster| cluster.cluster.as_ref());
     if clusters.into_iter().any(|cluster| cluster.certificate_authority.is_some()) {
-        return Err(Unusable::Foreign("names a file for its certificate authority"));
+        return Err(Unusable::Foreign("refers to a CA file"));
     }
     Ok(())
 }

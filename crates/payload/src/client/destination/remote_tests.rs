@@ -66,8 +66,8 @@ async fn a_secret_that_leads_nowhere_is_named_with_what_is_wrong() {
     let text = secret(&[("value", "hello".into())]);
     for (keys, key, wrong) in [
         (&nobody, None, "spec.apply.kubeConfig: Secret edge-kubeconfig does not exist"),
-        (&other, None, "has no key value or value.yaml (it has: config)"),
-        (&text, None, "is no kubeconfig"),
+        (&other, None, "has no key value or value.yaml (found: config)"),
+        (&text, None, "is not a valid kubeconfig"),
     ] {
         let told = refusal(keys, key).await;
         assert!(told.contains(wrong), "{told}");
@@ -95,11 +95,19 @@ async fn a_request_that_is_not_polled_holds_up_no_other() {
 async fn programs_and_files_of_the_daemon_are_refused() {
     let authority = ", certificate-authority: /etc/ssl/ca.crt";
     for (user, cluster, wrong) in [
-        ("exec: {apiVersion: client.authentication.k8s.io/v1, command: sh}", "", "a program that logs in"),
-        ("auth-provider: {name: gcp, config: {}}", "", "a program that logs in"),
-        ("tokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token", "", "files for its user"),
-        ("client-certificate: /a, client-key: /b", "", "files for its user"),
-        ("token: t", authority, "a file for its certificate authority"),
+        (
+            "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh}",
+            "",
+            "an exec or auth-provider plugin",
+        ),
+        ("auth-provider: {name: gcp, config: {}}", "", "an exec or auth-provider plugin"),
+        (
+            "tokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token",
+            "",
+            "a token, certificate or key file",
+        ),
+        ("client-certificate: /a, client-key: /b", "", "a token, certificate or key file"),
+        ("token: t", authority, "a CA file"),
     ] {
         let told = refusal(&secret(&[("value", kubeconfig(user, cluster))]), None).await;
         assert!(told.contains(wrong), "{told}");

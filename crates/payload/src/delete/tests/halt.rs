@@ -301,7 +301,7 @@ async fn pods_of_custom_resources_get_no_longer_than_others() {
         bench.server.lock().unwrap().pod("main-1", "main-set", 1800, "n1");
         bench.until(|server| !server.graces("main-1").is_empty()).await;
         let named = || bench.tracker.borrow().restarted.join(" ");
-        while !named().contains("Pod default/main-1 (made by db-operator for Owner main-set)") {
+        while !named().contains("Pod default/main-1 (created by db-operator for Owner main-set)") {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         bench.server.lock().unwrap().confirm("main-1");

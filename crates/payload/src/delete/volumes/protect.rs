@@ -96,7 +96,7 @@ impl Deletion<'_> {
                     Err(DeleteError::Api(error))
                         if self.cluster.accepts_volume_loss && !error.is_transient() =>
                     {
-                        tracing::warn!(pvc = %volume.id, %error, "cannot protect a PVC, and its loss is accepted");
+                        tracing::warn!(pvc = %volume.id, %error, "cannot protect a PVC from deletion; continuing because the volumes preflight check is overridden");
                     }
                     Err(error) => {
                         let failed = failed.get_or_insert(Unprotected { roots: None, error });
@@ -140,7 +140,7 @@ impl Deletion<'_> {
             match self.unless_precaution(volume.deleted_with.is_some(), self.retain(volume, label)).await {
                 // The preflight refuses a voluntary move for this, unless the loss was accepted.
                 Err(DeleteError::Api(error)) if !error.is_transient() => {
-                    tracing::warn!(pvc = %volume.id, %error, "cannot retain the volume of a PVC that will be deleted");
+                    tracing::warn!(pvc = %volume.id, %error, "cannot retain the PersistentVolume of a PVC that will be deleted");
                 }
                 other => other?,
             }
@@ -162,8 +162,8 @@ impl Deletion<'_> {
             }
             Err(DeleteError::Api(error)) if !error.is_transient() => {
                 let what = format!(
-                    "the owner of {} (its operator removes the protection: apply deploy/extra/volumes.yaml, or override the \
-                     preflight check volumes to accept the loss)",
+                    "the owner of {} (its operator keeps removing the PVC's deletion protection: apply \
+                     deploy/extra/volumes.yaml so that the volume can be retained)",
                     volume.id
                 );
                 Err(DeleteError::Stuck {
@@ -187,7 +187,9 @@ impl Deletion<'_> {
         let limit = if self.pods.is_some() { URGENT_PRECAUTION } else { PRECAUTION };
         match tokio::time::timeout(limit, Box::pin(write)).await {
             Ok(Err(denied @ DeleteError::Denied(_))) => return Err(denied),
-            Ok(Err(error)) => tracing::info!(%error, "skipped a precaution for a volume"),
+            Ok(Err(error)) => {
+                tracing::info!(%error, "skipped an optional step of protecting a volume from deletion")
+            }
             Ok(Ok(())) | Err(_) => {}
         }
         Ok(())

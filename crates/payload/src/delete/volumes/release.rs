@@ -83,7 +83,7 @@ impl Deletion<'_> {
             && let Ok(Err(error)) =
                 tokio::time::timeout(AFTER_STOP, self.release_in(&namespaces, owner)).await
         {
-            tracing::info!(%error, "volumes stay protected until the payload returns");
+            tracing::info!(%error, "cannot remove the deletion protection from volumes; it stays until the payload runs here again");
         }
     }
 
@@ -113,7 +113,7 @@ impl Deletion<'_> {
                 match self.release_pvc(pvc, record, payload).await {
                     // It only stays protected for longer.
                     Err(DeleteError::Api(error)) => {
-                        tracing::info!(%error, "cannot release a PVC yet");
+                        tracing::info!(%error, "cannot remove the deletion protection from a PVC yet");
                         pending.any = true;
                     }
                     is_done => pending.any |= !is_done?,
@@ -126,8 +126,9 @@ impl Deletion<'_> {
         let kind = ObjectId::new("", "PersistentVolume", "", "");
         let api = self.cluster.api(&resource_of(&*self.cluster.catalog().await?, &kind, "v1"), "");
         let params = ListParams::default().labels(&format!("{RETAINED_LABEL}={label}"));
-        let volumes =
-            permitted(self.cluster.ask(Verb::List, "retained volumes", || api.list(&params)).await)?;
+        let volumes = permitted(
+            self.cluster.ask(Verb::List, "retained PersistentVolumes", || api.list(&params)).await,
+        )?;
         for volume in volumes.into_iter().flatten() {
             if let Some(record) = Record::of(&volume.metadata, &label) {
                 self.release_volume(
@@ -217,7 +218,7 @@ impl Deletion<'_> {
                 // Without the uid, the volume is reserved for the next PVC of that name.
                 patch["spec"] = json!({"claimRef": {"uid": null, "resourceVersion": null}});
                 self.merge_patch(&id, &patch).await?;
-                tracing::info!(volume = id.name, %pvc, "reserved the volume for the PVC's successor");
+                tracing::info!(volume = id.name, %pvc, "reserved the PersistentVolume for the next PVC of the same name");
             }
             Some(_) | None => {}
         }

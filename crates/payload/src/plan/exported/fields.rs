@@ -137,8 +137,9 @@ impl Export {
     fn warn_dropped(&mut self, prefix: &str, keys: &[String], advice: &str) {
         if !keys.is_empty() {
             let fields = keys.iter().map(|key| format!("{prefix}{key}")).collect::<Vec<_>>().join(", ");
-            let warning =
-                format!("is applied without {fields}, assigned by the cluster it was exported from{advice}");
+            let warning = format!(
+                "is applied without {fields}, which the cluster it was exported from had assigned{advice}"
+            );
             self.assigned.warnings.push(warning);
         }
     }
@@ -201,7 +202,8 @@ impl Export {
         let mut keys = if keeps_address { Vec::new() } else { vec!["clusterIP", "clusterIPs"] };
         keys.extend((!is_authored("healthCheckNodePort")).then_some("healthCheckNodePort"));
         let dropped = self.drop_fields("/spec", &keys);
-        let advice = "; to pin a value, remove status and the last-applied-configuration annotation";
+        let advice =
+            "; to pin a value, remove status and the last-applied-configuration annotation from the manifest";
         self.warn_dropped("spec.", &dropped, advice);
     }
 
@@ -212,7 +214,7 @@ impl Export {
         let mut keys = vec!["ephemeralContainers"];
         keys.extend(self.authored_spec()["nodeName"].is_null().then_some("nodeName"));
         let dropped = self.drop_fields("/spec", &keys);
-        self.warn_dropped("spec.", &dropped, "; to pin a value, remove status");
+        self.warn_dropped("spec.", &dropped, "; to pin a value, remove status from the manifest");
     }
 
     /// With `bind-completed` and without its volume, a PVC becomes Lost instead of Pending.

@@ -22,7 +22,7 @@ pub(super) fn warnings(
     };
     match creator {
         Some(creator) => {
-            vec![warning(&format!("is skipped: {creator} creates it; remove it from the payload"))]
+            vec![warning(&format!("is skipped because {creator} creates it: remove it from the payload"))]
         }
         None => assigned.warnings.iter().map(warning).collect(),
     }

@@ -211,7 +211,7 @@ pub(super) fn custom(id: &ObjectId, live: &Value, dependents: &[(ObjectId, Value
         parent.count(pods, threshold);
     } else if live["status"].is_null() && wants_pods(&live["spec"]) {
         parent.count(Pods { desired: 1, available: 0, is_current: false }, threshold);
-        parent.detail = "it has no pods and no status: check that its operator runs".into();
+        parent.detail = "it has no pods and no status: check that its operator is running".into();
     } else {
         let awaits_install = integrations::all().any(|one| one.awaits_install((&id.group_kind(), live)));
         let lacks_pods = !parent.ready && (wants_pods(&live["spec"]) || awaits_install);
