@@ -109,7 +109,7 @@ impl Telemetry {
     pub async fn bind(&self, addresses: Addresses) -> Result<Bound, ServeError> {
         let listen = async |what, flag, address: Option<SocketAddr>| match address {
             None => Ok(None),
-            Some(address) => match TcpListener::bind(address).await {
+            Some(address) => match server::bind(address, TcpListener::bind).await {
                 Ok(listener) => Ok(Some(listener)),
                 Err(source) => Err(ServeError::Bind { what, flag, address, source }),
             },

@@ -1,7 +1,8 @@
 //! The HTTP servers: connections, requests and the time they may take are bounded, as anyone may connect.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use axum::response::IntoResponse as _;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use nix::errno::Errno;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -35,7 +37,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum ServeError {
     /// An address cannot be listened on.
     #[error(
-        "cannot listen on {address} for {what}: {source}; set another address with {flag}, or 0 to disable it"
+        "cannot listen on {address} for {what}: {}; set another address with {flag}, or 0 to disable it",
+        cause(source)
     )]
     Bind {
         /// What would be served there.
@@ -45,8 +48,28 @@ pub enum ServeError {
         /// The address.
         address: SocketAddr,
         /// Why.
-        source: std::io::Error,
+        source: io::Error,
     },
+}
+
+fn cause(error: &io::Error) -> String {
+    match error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) {
+        true => "IPv6 is disabled in this host's kernel".into(),
+        false => error.to_string(),
+    }
+}
+
+/// Binds an address. `[::]`, which `:PORT` stands for, falls back to all IPv4 addresses where there is no IPv6.
+pub(crate) async fn bind<T, F: Future<Output = io::Result<T>>>(
+    address: SocketAddr,
+    bind_to: impl Fn(SocketAddr) -> F,
+) -> io::Result<T> {
+    match bind_to(address).await {
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse => {
+            bind_to((Ipv4Addr::UNSPECIFIED, address.port()).into()).await
+        }
+        bound => bound,
+    }
 }
 
 /// Serves until told to stop, then lets answers under way finish.
@@ -103,5 +126,25 @@ async fn answer(router: Router, request: Request<Incoming>) -> Result<Response<B
     match tokio::time::timeout(REQUEST_TIMEOUT, answer).await {
         Ok(response) => response,
         Err(_) => Ok((StatusCode::SERVICE_UNAVAILABLE, "request timed out\n").into_response()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn without_ipv6_the_wildcard_falls_back_and_an_ipv6_address_names_the_cause() {
+        let failing = |errno: Errno| {
+            move |address: SocketAddr| async move {
+                if address.is_ipv6() { Err(errno.into()) } else { Ok(address) }
+            }
+        };
+        let (wildcard, address) = ("[::]:8080".parse().unwrap(), "[::1]:8080".parse().unwrap());
+        assert_eq!(bind(wildcard, failing(Errno::EAFNOSUPPORT)).await.unwrap().to_string(), "0.0.0.0:8080");
+        assert!(bind(wildcard, failing(Errno::EADDRINUSE)).await.is_err());
+        let source = bind(address, failing(Errno::EAFNOSUPPORT)).await.unwrap_err();
+        let error = ServeError::Bind { what: "metrics", flag: "--metrics-bind-address", address, source };
+        assert!(error.to_string().contains("[::1]:8080 for metrics: IPv6 is disabled"), "{error}");
     }
 }

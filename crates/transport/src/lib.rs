@@ -6,6 +6,7 @@ mod accept;
 mod dial;
 mod endpoint;
 mod io;
+mod ipv6;
 mod limits;
 mod listener;
 mod notices;

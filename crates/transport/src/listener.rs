@@ -162,7 +162,13 @@ impl Listener {
     pub(crate) fn reserve(self: &Arc<Self>, address: Option<IpAddr>, port: u16) -> io::Result<Reservation> {
         let Bindings { wanted, sockets } = &mut *lock(&self.bindings);
         let local = match sockets.iter().find(|socket| covers(socket.address, address)) {
-            Some(shared) => shared.local,
+            Some(shared) => {
+                // A wildcard that fell back to IPv4 does not serve an IPv6 address: let the kernel say why.
+                if shared.local.is_ipv4() && address.is_some_and(|address| address.to_canonical().is_ipv6()) {
+                    probe(address, 0)?;
+                }
+                shared.local
+            }
             None => {
                 let narrower = sockets.extract_if(.., |socket| covers(address, socket.address));
                 let closed: Vec<_> = narrower.map(|socket| socket.address).collect();
@@ -184,7 +190,7 @@ impl Listener {
     }
 
     fn accept_on(&self, address: Option<IpAddr>, port: u16) -> io::Result<Accepting> {
-        let socket = bind(address, port)?;
+        let socket = bind(address, port, bind_to)?;
         let local = socket.local_addr()?;
         let (socket, stop) = (Arc::new(Mutex::new(Some(socket))), CancellationToken::new());
         let (routes, counters, handshakes) =
@@ -197,12 +203,16 @@ impl Listener {
 
 /// Whether [`Listener::reserve`] could have a port now. Takes it for a moment; waits for nothing.
 pub(crate) fn probe(address: Option<IpAddr>, port: u16) -> io::Result<()> {
-    bind(address, port).map(drop)
+    bind(address, port, bind_to).map(drop)
 }
 
-/// Without an address: every address of both families, or of IPv4 where there is no IPv6.
-fn bind(address: Option<IpAddr>, port: u16) -> io::Result<TcpListener> {
-    match address {
+/// Without an address, or with `::`: every address of both families, or of IPv4 where there is no IPv6.
+fn bind<T>(
+    address: Option<IpAddr>,
+    port: u16,
+    bind_to: impl Fn(SocketAddr) -> io::Result<T>,
+) -> io::Result<T> {
+    match address.filter(|address| *address != Ipv6Addr::UNSPECIFIED) {
         Some(address) => bind_to((address, port).into()),
         None => match bind_to((Ipv6Addr::UNSPECIFIED, port).into()) {
             Err(e) if e.kind() != io::ErrorKind::AddrInUse => bind_to((Ipv4Addr::UNSPECIFIED, port).into()),
@@ -261,5 +271,41 @@ async fn accept(
         };
         let span = debug_span!("incoming", %remote);
         tokio::spawn(serve(routes.clone(), counters.clone(), tcp, remote, permit).instrument(span));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::errno::Errno;
+
+    use super::*;
+    use crate::AttachError;
+
+    fn without_ipv6(address: SocketAddr) -> io::Result<SocketAddr> {
+        if address.is_ipv6() { Err(Errno::EAFNOSUPPORT.into()) } else { Ok(address) }
+    }
+
+    #[test]
+    fn without_ipv6_wildcards_fall_back_and_an_ipv6_address_names_the_cause() {
+        for wildcard in [None, Some(Ipv6Addr::UNSPECIFIED.into())] {
+            assert_eq!(bind(wildcard, 9990, without_ipv6).unwrap().to_string(), "0.0.0.0:9990");
+            assert_eq!(bind(wildcard, 9990, Ok).unwrap().to_string(), "[::]:9990");
+        }
+        let address = SocketAddr::from((Ipv6Addr::LOCALHOST, 9990));
+        let source = bind(Some(address.ip()), 9990, without_ipv6).unwrap_err();
+        let error = AttachError::Bind { address, source }.to_string();
+        assert!(error.contains("[::1]:9990") && error.contains("IPv6 is disabled"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_wildcard_that_fell_back_is_not_shared_with_an_ipv6_address() {
+        let listener = Listener::new(Arc::default(), Arc::new(Semaphore::new(1)));
+        let mut socket = listener.accept_on(Some(Ipv4Addr::LOCALHOST.into()), 0).unwrap();
+        socket.address = None;
+        let port = socket.local.port();
+        lock(&listener.bindings).sockets.push(socket);
+        // No host has this address, so binding it fails with or without IPv6.
+        assert!(listener.reserve("2001:db8::1".parse().ok(), port).is_err());
+        assert!(listener.reserve(Some(Ipv6Addr::UNSPECIFIED.into()), port).is_ok());
     }
 }

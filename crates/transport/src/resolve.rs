@@ -11,6 +11,7 @@ use futures::future::select_all;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 
+use crate::ipv6;
 use crate::limits::{CONNECT_TIMEOUT, HEDGE_DELAY, HEDGED_CONNECTS, MAX_ADDRESSES_PER_NAME, MAX_LINKS};
 
 /// Why there is no TCP connection.
@@ -82,7 +83,7 @@ async fn resolve_and_connect(address: &PeerAddress) -> Result<TcpStream, TcpFail
         match connect_to(ip).await {
             Ok(stream) => return Ok(stream),
             Err(e) if e.kind() == io::ErrorKind::ConnectionRefused => refused = Some(refusal(ip)),
-            Err(e) => unanswered = Some(format!("cannot connect to {ip}: {e}")),
+            Err(e) => unanswered = Some(failure(ip, &e)),
         }
     }
     Err(match (unanswered, refused) {
@@ -90,6 +91,25 @@ async fn resolve_and_connect(address: &PeerAddress) -> Result<TcpStream, TcpFail
         (Some(sentence), _) => TcpFailure::Unanswered(sentence),
         (None, None) => TcpFailure::Unanswered(format!("DNS returned no address for {}", address.host())),
     })
+}
+
+fn failure(address: SocketAddr, error: &io::Error) -> String {
+    match ipv6::is_disabled(error) {
+        true => format!(
+            "cannot connect to {address}: IPv6 is disabled in this host's kernel: use the peer's IPv4 address"
+        ),
+        false => format!("cannot connect to {address}: {error}"),
+    }
+}
+
+/// Without IPv6, a name's IPv6 addresses would crowd out its IPv4 addresses and hide how those answer.
+fn dialable(mut addresses: Vec<SocketAddr>, has_ipv6: impl FnOnce() -> bool) -> Vec<SocketAddr> {
+    let is_mixed = addresses.iter().any(SocketAddr::is_ipv4) && addresses.iter().any(SocketAddr::is_ipv6);
+    if is_mixed && !has_ipv6() {
+        addresses.retain(SocketAddr::is_ipv4);
+    }
+    addresses.truncate(MAX_ADDRESSES_PER_NAME);
+    addresses
 }
 
 fn refusal(address: SocketAddr) -> String {
@@ -102,7 +122,7 @@ async fn resolve(address: &PeerAddress) -> Result<Vec<SocketAddr>, String> {
     }
     let host = address.host();
     match timeout(CONNECT_TIMEOUT, lookup_host((host, address.port()))).await {
-        Ok(Ok(addresses)) => Ok(addresses.take(MAX_ADDRESSES_PER_NAME).collect()),
+        Ok(Ok(addresses)) => Ok(dialable(addresses.collect(), ipv6::is_available)),
         Ok(Err(e)) => Err(format!("cannot resolve {host}: {e}: correct spec.fleet or the DNS record")),
         Err(_) => Err(format!(
             "cannot resolve {host}: the DNS lookup timed out after {} s",
@@ -186,6 +206,16 @@ mod tests {
         assert!(with_fallback(ready(Err(TcpFailure::Refused(String::new()))), last).await.is_err());
         drop(listener);
         assert_eq!(with_fallback(ready(Err(no_dns())), last).await.unwrap_err(), no_dns(), "not a refusal");
+    }
+
+    #[test]
+    fn without_ipv6_a_name_is_dialled_at_its_ipv4_addresses() {
+        let (v6, v4) = ("[::1]:1".parse().unwrap(), "127.0.0.1:1".parse().unwrap());
+        let many = [vec![v6; MAX_ADDRESSES_PER_NAME], vec![v4]].concat();
+        assert_eq!(dialable(many, || false), [v4]);
+        assert_eq!(dialable(vec![v6, v4], || true), [v6, v4]);
+        assert_eq!(dialable(vec![v6], || false), [v6], "so that the error names the cause");
+        assert!(failure(v6, &nix::errno::Errno::EAFNOSUPPORT.into()).contains("IPv6 is disabled"));
     }
 
     #[test]

@@ -84,6 +84,9 @@ pub enum AttachError {
 
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
+        _ if crate::ipv6::is_disabled(error) => {
+            "IPv6 is disabled in this host's kernel; use an IPv4 spec.address (for a witness, --listen) or leave it empty"
+        }
         io::ErrorKind::AddrInUse => {
             "another process is using this port; choose another spec.port (for a witness, --listen)"
         }
