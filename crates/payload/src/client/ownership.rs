@@ -287,6 +287,24 @@ mod tests {
         serde_json::from_value(value).unwrap()
     }
 
+    #[tokio::test]
+    async fn another_multicluster_is_named_as_the_owner() {
+        let no_requests = tower::service_fn(|_: http::Request<kube::client::Body>| {
+            std::future::pending::<Result<http::Response<kube::client::Body>, std::convert::Infallible>>()
+        });
+        let client = kube::Client::new(no_requests, "default");
+        let cluster = Cluster::new(client, std::time::Duration::from_secs(1), std::sync::Arc::new(()));
+        let owner = |label: &str, annotations: Value| {
+            let object = json!({"labels": {MULTICLUSTER_LABEL: label}, "annotations": annotations,
+                "managedFields": [{"manager": FIELD_MANAGER, "operation": "Apply"}]});
+            cluster.other_owner(&serde_json::from_value(object).unwrap(), "shop.web")
+        };
+        assert_eq!(owner("shop.web", json!({})), None);
+        assert_eq!(owner("blog.web.v2", json!({})).unwrap(), "MultiCluster blog/web.v2");
+        let namesake = owner("shop.web", json!({OUTSIDE_ANNOTATION: "true"}));
+        assert_eq!(namesake.unwrap(), "MultiCluster shop/web of another cluster");
+    }
+
     #[test]
     fn ours_needs_the_label_and_the_manager() {
         let manager = |name: &str| json!([{"manager": name, "operation": "Apply"}]);
@@ -301,7 +319,7 @@ mod tests {
         assert_eq!(who(&metadata(other)), " (created by MultiCluster a/b)");
         assert_eq!(
             who(&metadata(json!({"managedFields": manager("kubectl-create")}))),
-            " (but by kubectl-create)"
+            " (managed by kubectl-create)"
         );
     }
 

@@ -378,7 +378,7 @@ mod tests {
             refused(&format!("ValidatingAdmissionPolicy denied: {FENCING_MARK} newyork does not lead"));
         assert!(fenced.is_transient());
         assert!(!fenced.to_string().contains("Role"), "{fenced}");
-        let forbidden = refused("configmaps is forbidden");
+        let forbidden = refused(r#"configmaps is forbidden: User "x" cannot patch resource "configmaps""#);
         assert!(!forbidden.is_transient());
         assert!(forbidden.to_string().contains("ClusterRole"), "{forbidden}");
     }

@@ -152,7 +152,10 @@ fn objects_of_controllers_are_skipped_but_no_data() {
     assert_eq!(names, ["data", "external", "external", "front", "key", "orphan", "web"]);
     assert!(plan.objects().iter().all(|object| object.manifest()["metadata"]["ownerReferences"].is_null()));
     let warning = &plan.warnings()[0].message;
-    assert!(warning.starts_with("ReplicaSet shop/web-1 is skipped: Deployment web creates it"), "{warning}");
+    assert!(
+        warning.starts_with("ReplicaSet shop/web-1 is skipped because Deployment web creates it"),
+        "{warning}"
+    );
 }
 
 /// The hash decides whether a Job has run and whether a correction may force.
