@@ -350,7 +350,7 @@ fn judge(material: &Material, pki: &Path) -> Vec<Finding> {
             let expires_later = index == 0 && report.is_due_for_renewal(now);
             let hint = match report.is_authority && material.advice.is_none() {
                 true => "replace the fleet's CA: docs/operations.md#replace-the-authority".into(),
-                false => renewal(material, pki),
+                false => cluster_renewal(material, pki).unwrap_or_else(|| renewal(material, pki)),
             };
             findings.push(match expires_later {
                 true => Finding::warn(Topic::Certificates, message, hint),
@@ -389,6 +389,14 @@ fn issue(callsign: &str, member: &str, pki: &Path) -> String {
 
 fn put(kubectl: &str, verb: &str, member: &str, pki: &Path) -> String {
     format!("{kubectl} {verb} -f {}", quoted(&pki.join(member).join("secret.yaml").to_string_lossy()))
+}
+
+/// For a cluster identity in a Secret. Unless a directory was given, the command finds the CA where `connect` keeps it.
+fn cluster_renewal(material: &Material, pki: &Path) -> Option<String> {
+    let (cluster, place) = material.cluster().zip(material.secret.as_ref()).filter(|_| material.advice.is_none())?;
+    let dir = (pki != authority_directory(None)).then(|| format!(" --pki-dir {}", quoted(&pki.to_string_lossy())));
+    let context = place.kubectl.trim_start_matches("kubectl");
+    Some(format!("renew it: flagship pki renew {} --apply --force{context}{}", cluster.name, dir.unwrap_or_default()))
 }
 
 /// The commands that put a new certificate in the place of this one.

@@ -235,7 +235,7 @@ fn for_people(error: ApiError) -> ApiError {
         ApiError::Refused { verb, what, code, reason, message, .. } => {
             let hint = match code {
                 401 => "; log in to the cluster, or pass a different --context",
-                403 => "; a diff requires RBAC permission to read and patch the payload's objects",
+                403 => "; this command requires RBAC permission to read and patch the payload's objects",
                 _ => "",
             };
             ApiError::Refused { verb, what, code, reason, message, hint }
