@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 
-use crate::args::{CheckArgs, ClusterArgs, CompletionArgs, FleetArgs, PkiCommand, RunArgs, StatusArgs};
+use crate::args::{CheckArgs, ClusterArgs, CompletionArgs, FleetArgs, RunArgs, StatusArgs};
 use crate::connect::args::ConnectArgs;
 use crate::dashboard::DashboardArgs;
 use crate::hints::Hints;
@@ -12,6 +12,7 @@ use crate::operator::args::{
     SwitchoverArgs,
 };
 use crate::payload::args::PayloadCommand;
+use crate::pki::args::PkiCommand;
 use crate::protect::args::{ProtectArgs, UnprotectArgs};
 use crate::repository::args::RepositoryCommand;
 use crate::witness::WitnessArgs;

@@ -1,6 +1,7 @@
 //! `flagship pki`: files for people to look at and manifests to apply, and what to do with them.
 
-pub(crate) mod renew;
+pub(crate) mod args;
+mod renew;
 pub(crate) mod store;
 
 use std::fmt::Write as _;
@@ -13,7 +14,7 @@ use flagship_pki::{
 use flagship_types::Callsign;
 use jiff::Timestamp;
 
-use crate::args::{
+use self::args::{
     IssueArgs, PkiAddArgs, PkiClusterArgs, PkiCommand, PkiInitArgs, PkiInitClustersArgs, PkiShowArgs,
 };
 use crate::exit::{Exit, Stop};
@@ -103,23 +104,18 @@ fn init_clusters(args: &PkiInitClustersArgs) -> Result<Exit, Stop> {
     Ok(Exit::Success)
 }
 
-fn cluster_authority(dir: &Path) -> Result<ClusterAuthority, Stop> {
-    ClusterAuthority::open(dir)?.ok_or_else(|| {
-        let message = format!(
-            "{} has no ca.key: set --out to the directory that flagship pki init-clusters created",
-            dir.display()
-        );
-        Stop::new(Exit::NotFound, message)
-    })
-}
-
 fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<Exit, Stop> {
     let settings = match names.as_slice() {
         [name] => secret_as_before(issue, &out.join(name.as_str()), &SecretSettings::for_cluster().name),
         _ => secret(issue),
     };
-    let written =
-        cluster_authority(out)?.add(names, Validity::days(issue.days)?, &settings, out, issue.force)?;
+    let written = store::cluster_authority(out)?.add(
+        names,
+        Validity::days(issue.days)?,
+        &settings,
+        out,
+        issue.force,
+    )?;
     print(&(apply_secrets(&written, out, "each cluster") + CLUSTER_STEPS))?;
     Ok(Exit::Success)
 }

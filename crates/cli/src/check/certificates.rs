@@ -393,10 +393,16 @@ fn put(kubectl: &str, verb: &str, member: &str, pki: &Path) -> String {
 
 /// For a cluster identity in a Secret. Unless a directory was given, the command finds the CA where `connect` keeps it.
 fn cluster_renewal(material: &Material, pki: &Path) -> Option<String> {
-    let (cluster, place) = material.cluster().zip(material.secret.as_ref()).filter(|_| material.advice.is_none())?;
-    let dir = (pki != authority_directory(None)).then(|| format!(" --pki-dir {}", quoted(&pki.to_string_lossy())));
+    let (cluster, place) =
+        material.cluster().zip(material.secret.as_ref()).filter(|_| material.advice.is_none())?;
+    let dir =
+        (pki != authority_directory(None)).then(|| format!(" --pki-dir {}", quoted(&pki.to_string_lossy())));
     let context = place.kubectl.trim_start_matches("kubectl");
-    Some(format!("renew it: flagship pki renew {} --apply --force{context}{}", cluster.name, dir.unwrap_or_default()))
+    Some(format!(
+        "renew it: flagship pki renew {} --apply --force{context}{}",
+        cluster.name,
+        dir.unwrap_or_default()
+    ))
 }
 
 /// The commands that put a new certificate in the place of this one.

@@ -22,7 +22,7 @@ pub struct ConnectArgs {
     /// Secret in the daemon's namespace with which the image is pulled
     #[arg(long, value_name = "NAME", value_parser = word)]
     pub image_pull_secret: Option<String>,
-    /// Install a witness, the third vote for mode Quorum, in this further cluster
+    /// Install a witness, the third vote for Quorum mode, in this further cluster
     #[arg(long, value_name = "CONTEXT", group = "third_vote")]
     pub witness: Option<String>,
     /// Use a witness that you run outside Kubernetes at HOST[:PORT], and issue its certificate

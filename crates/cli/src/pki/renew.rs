@@ -3,54 +3,24 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use flagship_pki::{CertificateReport, SecretSettings, Validity};
 use flagship_types::MemberName;
 use jiff::Timestamp;
 use kube::api::Patch;
 use serde_json::{Value, json};
 
+use super::args::RenewArgs;
 use super::store::{self, secret_key};
 use crate::application::objects::{controller, metadata};
 use crate::cluster::Cluster;
 use crate::connect::WITNESS_NAMESPACE;
 use crate::exit::{Exit, Stop};
 use crate::hints::quoted;
-use crate::install::args::Contexts;
 use crate::install::objects::{Named, kind};
 use crate::install::{SYSTEM, reach_all};
-use crate::writer::{WriterArgs, list, say};
+use crate::writer::{list, say};
 
 const DAY: i64 = 86_400;
-
-/// `flagship pki renew`.
-#[derive(Debug, Args)]
-pub struct RenewArgs {
-    /// Names of the clusters, members or witnesses whose certificates are renewed
-    #[arg(value_name = "NAME", required_unless_present = "all")]
-    pub names: Vec<MemberName>,
-    /// Renew every certificate that the clusters hold, and the others from the same CAs
-    #[arg(long, conflicts_with = "names")]
-    pub all: bool,
-    /// Update the Secrets in the clusters. Without it, only the files beside the CA are written
-    #[arg(long, conflicts_with = "export")]
-    pub apply: bool,
-    /// Directory of a CA, or of several; repeat it for each [default: ~/.config/flagship/pki, pki and pki-clusters]
-    #[arg(long = "pki-dir", value_name = "DIR")]
-    pub pki_dirs: Vec<PathBuf>,
-    /// How many days the new certificates are valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
-    pub days: u32,
-    /// Also replace certificates that were issued for that many days within the last day
-    #[arg(long)]
-    pub force: bool,
-    /// Which clusters.
-    #[command(flatten)]
-    pub contexts: Contexts,
-    /// How changes are made.
-    #[command(flatten)]
-    pub writer: WriterArgs,
-}
 
 /// A certificate of a member or cluster.
 struct Held {
@@ -232,7 +202,7 @@ impl Renewal<'_> {
             );
             match held.report.identity {
                 Some(_) => flagship_pki::add_member(ca, &held.name, validity, &secret, true)?,
-                None => super::cluster_authority(ca)?.add(
+                None => store::cluster_authority(ca)?.add(
                     std::slice::from_ref(&held.name),
                     validity,
                     &secret,

@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use flagship_pki::is_issued_by;
+use flagship_pki::{ClusterAuthority, is_issued_by};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
+
+use crate::exit::{Exit, Stop};
 
 /// Below it, `connect` keeps one directory for each CA.
 pub(crate) fn home() -> Option<PathBuf> {
@@ -35,6 +37,16 @@ pub(crate) fn issuer<'a>(authorities: &'a [PathBuf], certificate: &[u8]) -> Opti
     authorities
         .iter()
         .find(|dir| flagship_pki::signer(dir).is_ok_and(|ca| is_issued_by(certificate, ca.as_bytes())))
+}
+
+pub(super) fn cluster_authority(dir: &Path) -> Result<ClusterAuthority, Stop> {
+    ClusterAuthority::open(dir)?.ok_or_else(|| {
+        let message = format!(
+            "{} has no ca.key: set --out to the directory that flagship pki init-clusters created",
+            dir.display()
+        );
+        Stop::new(Exit::NotFound, message)
+    })
 }
 
 /// The Secret manifest in the directory of a member or cluster. It is written last, and whole.

@@ -204,7 +204,7 @@ async fn missing(
         };
         match maintainer(&object).filter(|tool| !is_released(tool)) {
             _ if !is_supporting(id) => {
-                selection.warnings.push(format!("{name} lacks {id}: create one there"))
+                selection.warnings.push(format!("{name} lacks {id}: create one there"));
             }
             // A copy would go stale without anybody noticing.
             Some(maintainer) => {
@@ -213,9 +213,9 @@ async fn missing(
                     from.member.name
                 );
                 if selection.required.contains(id) {
-                    selection.errors.push(text)
+                    selection.errors.push(text);
                 } else {
-                    selection.warnings.push(text)
+                    selection.warnings.push(text);
                 }
             }
             None => {

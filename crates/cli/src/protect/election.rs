@@ -21,7 +21,7 @@ pub(super) fn choose(wanted: Option<Mode>, clusters: &[&str], witness: Option<&s
         (None | Some(Mode::Quorum), true) => Ok(json!({"mode": "Quorum", "voters": voters})),
         (Some(Mode::Quorum), false) => Err(Stop::new(
             Exit::Usage,
-            "mode Quorum needs a third vote: add a cluster to --to, or a witness with flagship connect --witness",
+            "Quorum mode needs a third vote: add a cluster to --to, or a witness with flagship connect --witness",
         )),
         (Some(Mode::Availability), _) | (None, false) => Ok(json!({"mode": "Availability", "voters": null})),
     }
@@ -31,12 +31,12 @@ pub(super) fn choose(wanted: Option<Mode>, clusters: &[&str], witness: Option<&s
 pub(super) fn describe(election: &Value) -> String {
     match election["voters"].as_array().filter(|voters| !voters.is_empty()) {
         Some(voters) => format!(
-            "Mode Quorum, with the votes of {}: only a cluster with the majority runs the application, and without a majority \
+            "Quorum mode, with the votes of {}: only a cluster with the majority runs the application, and without a majority \
              it is stopped.",
             crate::application::objects::listed(voters.iter().filter_map(Value::as_str))
         ),
-        None => "Mode Availability: if the clusters cannot reach each other, each runs the application until they can. Mode \
-                 Quorum prevents that, and needs a witness or a third cluster."
+        None => "Availability mode: if the clusters cannot reach each other, each runs the application until they can. Quorum \
+                 mode prevents that, and needs a witness or a third cluster."
             .into(),
     }
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use flagship_k8s_api::ConditionType;
 use flagship_payload::Owner;
+use flagship_types::MemberName;
 use serde_json::{Value, json};
 
 use crate::application::member::{
@@ -301,7 +302,7 @@ fn election(args: &ProtectArgs, sites: &[Site]) -> Result<Value, Stop> {
     match states().next().filter(|_| args.mode.is_none()) {
         Some(state) => Ok(state.json["spec"].get("election").cloned().unwrap_or_else(|| json!({}))),
         None => {
-            election::choose(args.mode, &names, args.witness.as_ref().map(|name| name.as_str()).or(connected))
+            election::choose(args.mode, &names, args.witness.as_ref().map(MemberName::as_str).or(connected))
         }
     }
 }

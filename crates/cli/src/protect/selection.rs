@@ -91,7 +91,7 @@ impl Facts<'_> {
                 let is_named = selection.payload.contains_key(id);
                 let ours = &selection.payload;
                 let is_for_us = ours.iter().any(|target| refers_to((id, object), target));
-                if (!is_for_us && !is_named) || (controller(object).is_some() && !is_named) {
+                if !is_named && (!is_for_us || controller(object).is_some()) {
                     continue;
                 }
                 let services = self.live.iter().filter(|(id, _)| routes && !ours.contains_key(id));

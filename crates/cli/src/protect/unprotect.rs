@@ -173,7 +173,7 @@ impl<'a> Removal<'a> {
         self.writer.wait(standby.context(), "the standby to step aside", is_out).await
     }
 
-    /// In mode Quorum the leader would stop the application as soon as too many voters have left.
+    /// In Quorum mode the leader would stop the application as soon as too many voters have left.
     async fn free_from_votes(&self, leader: &Member) -> Result<(), Stop> {
         leader
             .update(

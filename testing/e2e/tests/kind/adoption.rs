@@ -89,7 +89,7 @@ async fn journey(user: &User) -> Result<()> {
     let said = user
         .is_interrupted("flagship protect deploy/shop -n shop --from kind-adopt-east --to kind-adopt-west")
         .await?;
-    ensure!(said.contains("Mode Quorum") && said.contains("NOT copied"), "{said}");
+    ensure!(said.contains("Quorum mode") && said.contains("NOT copied"), "{said}");
     ensure!(user.types(PODS).await? == pods, "a pod was replaced or restarted");
     clients.none_failed("connect and protect")?;
 
