@@ -252,7 +252,7 @@ fn a_configuration_that_no_daemon_wrote_is_refused_by_field() {
     let table: [(&str, Damage); 11] = [
         ("version: is -1", |stored| stored.version = -1),
         ("mode: \"Anarchy\" is not a valid mode: must be Availability or Quorum", |stored| {
-            stored.mode = "Anarchy".into()
+            stored.mode = "Anarchy".into();
         }),
         ("voters: has 0 names: Quorum mode needs 1 to 9", |stored| stored.voters.clear()),
         ("voters: has 10 names", |stored| stored.voters = (0..10).map(|n| format!("v{n}")).collect()),
@@ -266,7 +266,7 @@ fn a_configuration_that_no_daemon_wrote_is_refused_by_field() {
             stored.pause = Some(PauseStatus { since_ms: -5, reason: String::new() });
         }),
         ("failback: \"never\" is not valid: must be Automatic or Manual", |stored| {
-            stored.failback = "never".into()
+            stored.failback = "never".into();
         }),
         ("restartGrace: ", |stored| stored.restart_grace = "soon".into()),
     ];

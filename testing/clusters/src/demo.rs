@@ -26,7 +26,7 @@ pub async fn run(mode: Mode) -> Result<()> {
     let harness = Harness::open(scratch.path(), mode)?;
     let flagship = Flagship::find()?;
     let mut story = Story::begin();
-    story.line("Flagship: two clusters, one payload that runs in exactly one of them.");
+    story.line("Flagship: two clusters, and a payload that fails over between them.");
     story.line("Each cluster is a real etcd, kube-apiserver, kube-controller-manager and kube-scheduler; kwok plays nodes and pods.\n");
     let fleet = Fleet::start(&harness, &flagship, two_members()?).await?;
     let place = match mode {
