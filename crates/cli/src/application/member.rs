@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
-use flagship_payload::{GroupKind, Owner, Readiness, assess, deployer};
+use flagship_payload::{GroupKind, Owner, PodReason, Readiness, assess, deployer};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::core::Selector;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -13,7 +15,7 @@ use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, kind, multiclusters};
 use crate::operator::scene::Scene;
 use crate::style::printable;
-use crate::writer::{Polled, WriterArgs, read};
+use crate::writer::{Polled, WriterArgs, list, read};
 
 /// Annotation: `protect` has not finished. Until then only the founder may lead.
 pub(crate) const ADOPTING_ANNOTATION: &str = "kube-vip.io/adopting";
@@ -242,7 +244,13 @@ impl Member {
             let Some(live) = read(&self.cluster, &name).await? else { continue };
             let idle = live["spec"]["paused"] == true;
             match assess(&GroupKind { group: entry.group.clone(), kind: entry.kind.clone() }, &live) {
-                Readiness::Failed(why) => return Ok(Readiness::Failed(format!("{name}: {why}"))),
+                Readiness::Failed(why) => {
+                    let cause = self.pod_failure(&name, &live).await.unwrap_or_default();
+                    return Ok(Readiness::Failed(format!("{name}: {why}{cause}")));
+                }
+                Readiness::InProgress(why) if let Some(cause) = self.pod_failure(&name, &live).await => {
+                    return Ok(Readiness::InProgress(format!("{name}: {why}{cause}")));
+                }
                 Readiness::InProgress(why) if is_ready && !idle => {
                     return Ok(Readiness::InProgress(format!("{name}: {why}")));
                 }
@@ -254,6 +262,15 @@ impl Member {
         } else {
             Readiness::InProgress(state.why_not(ConditionType::Ready))
         })
+    }
+
+    /// Why a pod of the workload fails, in parentheses, if that can be read.
+    async fn pod_failure(&self, workload: &Named, live: &Value) -> Option<String> {
+        let selector = serde_json::from_value::<LabelSelector>(live["spec"]["selector"].clone()).ok()?;
+        let selector = Selector::try_from(selector).ok()?.to_string();
+        let pods = list(&self.cluster, &kind("v1", "Pod"), &workload.namespace, &selector).await.ok()?;
+        let reason = pods.iter().filter_map(PodReason::of).find(|reason| reason.is_failure)?;
+        Some(format!(" ({})", reason.text))
     }
 
     /// Waits until this standby has checked its payload and found that it could run it.

@@ -104,7 +104,9 @@ async fn failed_release(shell: &Shell) -> Result<()> {
     let bad = format!(
         "kubectl patch --local -f web.yaml --patch '{unschedulable}' -o yaml | flagship payload apply {FLEET} -f -"
     );
-    shell.fails(&bad, &["+      nodeSelector", "last good release is kept in sheffield"]).await?;
+    shell
+        .fails(&bad, &["+      nodeSelector", "Unschedulable", "last good release is kept in sheffield"])
+        .await?;
     ensure!(stored(WEST).await? == good && stored(EAST).await? != good);
     shell
         .says(&format!("flagship payload apply {FLEET} --rollback --min-ready 1s"), &["have this release"])
