@@ -65,8 +65,8 @@ pub(crate) fn outlook<'a>(
         && ["RollingOut", "RolloutStuck"].contains(&serving.reason.as_str())
     {
         let verdict = format!(
-            "the payload might not survive a failover: its rollout in {leader} has not finished, and \
-                 only the old pods are serving"
+            "the payload might not survive a failover: its rollout in {leader} has not finished, and only \
+             the old pods are serving. A new leader would have no old pods to fall back on"
         );
         return bleak(verdict, &anchor(&serving.reason));
     }
@@ -90,8 +90,8 @@ pub(crate) fn outlook<'a>(
         fit.retain(|name| found(name).is_some_and(|(spec, _)| fences(spec)));
         if fit.is_empty() {
             let verdict = format!(
-                "no member would take over: {leader} would be unable to stop its payload, and no standby \
-                 is known to have a beforePromote hook that fences it"
+                "no member would take over: {leader} would be unable to stop its payload. A standby then \
+                 needs a beforePromote hook that fences {leader}, and none is known to have one"
             );
             return bleak(verdict, &anchor("LeaderCannotStop"));
         }

@@ -83,8 +83,8 @@ impl LinkHandle {
 }
 
 /// What a replica says that waits for its member's replica lease.
-pub(crate) const STANDBY_SENTENCE: &str =
-    "this daemon replica is on standby: retry to reach the cluster's active replica";
+pub(crate) const STANDBY_SENTENCE: &str = "this daemon replica is on standby; the connecting daemon will retry to reach the cluster's \
+     active replica";
 
 /// What a Close says when the node closes a link.
 fn sentence(code: CloseCode) -> &'static str {

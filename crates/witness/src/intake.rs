@@ -134,8 +134,12 @@ impl Intake {
     pub fn request(&self, fleet: &Callsign, cluster: &MemberName) -> Result<(), String> {
         let (mut table, limit) = (self.table(), self.0.settings.max_fleets);
         if !fleet.is_scoped() {
-            return Err(table
-                .refuse(cluster, "the witness accepts only fleets named NAMESPACE/NAME on request".into()));
+            return Err(table.refuse(
+                cluster,
+                "this fleet's callsign is not of the form NAMESPACE/NAME, so the witness does not add it \
+                 automatically. Pass the callsign to the witness with --callsign"
+                    .into(),
+            ));
         }
         let is_full = table.fleets.len() >= limit;
         match table.fleets.get_mut(fleet) {

@@ -266,7 +266,8 @@ impl Seat {
             }
             Some(admitted) => {
                 warn!(
-                    "ignoring --admit {callsign}={admitted}: the current voting record has the number {begun}"
+                    "ignoring --admit {callsign}={admitted}: the current voting record has the number \
+                     {begun}. Each number covers only one loss of the record"
                 );
             }
             None => {}

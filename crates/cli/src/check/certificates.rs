@@ -473,7 +473,8 @@ fn authorities(materials: &[Material], objects: &[Located], pki: &Path) -> Vec<F
             }
             true => renewal(one, pki),
             false => format!(
-                "reissue the second certificate with the CA of the first, which is not the one in {}: {}",
+                "reissue the second certificate with the CA that signed the first. That CA is not in {}; \
+                 see {}",
                 pki.display(),
                 anchor("ForeignAuthority")
             ),

@@ -368,8 +368,9 @@ fn failback(callsign: &str, members: &Members<'_>) -> Option<Finding> {
     };
     let (object, _) = members.iter().find(|(object, _)| is_unsaid(object))?;
     let message = format!(
-        "{callsign}: {}: spec.election.failback is not set and defaults to Automatic, so a network \
-         partition of a few seconds stops the payload twice: to fail over, and again to fail back",
+        "{callsign}: {}: spec.election.failback is not set and defaults to Automatic. A network partition \
+         of a few seconds then stops the payload twice: once to fail over, and again to move back to the \
+         higher-ranked member",
         object.name
     );
     let hint = format!("set it to Manual on every member, or to Automatic to accept this: {}", edit(object));

@@ -103,8 +103,9 @@ impl<'a> Voters<'a> {
             return "a Suspect member becomes Alive or Down within seconds: run the check again".into();
         }
         format!(
-            "the status of {name} lists only {} members, voters first. Either {name} has never heard \
-             from the unlisted voters, or its daemon is too old to list voters first: upgrade it",
+            "some voters are missing from the status of {name}, which lists at most {} members. Either \
+             {name} has never heard from them, or its daemon is too old to list voters first. If the daemon \
+             is old, upgrade it",
             MultiClusterStatus::MAX_MEMBERS
         )
     }

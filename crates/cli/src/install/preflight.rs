@@ -106,12 +106,12 @@ async fn nodes(cluster: &Cluster, replicas: u16) -> Result<Finding, ClusterError
         (_, 1) => Finding::warn(
             Topic::Clusters,
             "with one replica, nothing stops the payload in this cluster if the daemon fails",
-            "omit --replicas if the payload must never run in two clusters",
+            "if the payload must never run in two clusters, omit --replicas to get two replicas",
         ),
         (1, _) => Finding::warn(
             Topic::Clusters,
             "only one node is schedulable, so all replicas fail if that node fails",
-            "add a node if the payload must never run in two clusters",
+            "if the payload must never run in two clusters, add a node so that one replica survives",
         ),
         (usable, _) => {
             Finding::ok(Topic::Clusters, format!("{usable} nodes are schedulable for {replicas} replicas"))

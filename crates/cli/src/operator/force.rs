@@ -87,8 +87,8 @@ fn warnings(stopped: &[MemberName], target: &Found, scene: &Scene) -> Vec<String
         let left = left_behind(&one.status);
         if left > 0 {
             warnings.push(format!(
-                "!! {} still has {} of the payload on record. Unless you have stopped the payload there, \
-                 it will now run twice",
+                "!! The status of {} still lists {} of the payload. Unless you have stopped the payload \
+                 there, it will now run twice",
                 one.name,
                 counted(left, "object")
             ));

@@ -189,8 +189,9 @@ impl Found {
                 // Left there, it would undo a later switchover once a daemon understands it.
                 self.annotate(json!({ BY_RANK_ANNOTATION: null })).await?;
                 return Err(Stop::failure(format!(
-                    "the lead is still pinned to {}, so it will not fail back by rank. Its daemon may be \
-                     too old to unpin it; in that case, change any member's spec.rank",
+                    "the lead is still pinned to {}, so it will not fail back by rank. That member's daemon \
+                     may be too old to unpin it. In that case, change any member's spec.rank, which also \
+                     unpins the lead",
                     self.name
                 )));
             }

@@ -155,7 +155,8 @@ impl Renewal<'_> {
         if let Some(manager) = manager.filter(|_| args.apply) {
             self.failed = true;
             return say(&format!(
-                "{context}: error: {manager} manages {name} and would undo the change: use --export"
+                "{context}: error: {manager} manages {name} and would undo the change: use --export to \
+                 write the change to files instead"
             ));
         }
         if !args.apply {
@@ -215,7 +216,7 @@ impl Renewal<'_> {
         match stored().filter(|new| new.report.uris == held.report.uris) {
             Some(new) => Ok(Some(new)),
             None => Err(Stop::failure(format!(
-                "{} has other identities than Flagship issues: renew it with the tool that issued it",
+                "{} has URI SANs that Flagship cannot reproduce: renew it with the tool that issued it",
                 held.describe()
             ))),
         }

@@ -61,8 +61,8 @@ pub(crate) async fn follow(context: Arc<Context>) {
                     known.remove(kind);
                     if !std::mem::replace(&mut has_warned, true) {
                         warn!(%error, "missing RBAC permission to watch webhooks, admission policies and \
-                            roles, so each member in Quorum mode polls every 10 s whether it could stop \
-                            its payload: apply the current deploy/rbac.yaml");
+                            roles. Changes to them can block stopping the payload, so each member in \
+                            Quorum mode polls every 10 s instead. Apply the current deploy/rbac.yaml");
                     }
                 }
                 // The watch resumes where it was, or lists again.

@@ -289,7 +289,10 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
             format!("{by} refused to hand over leadership: {because}; retrying {again}")
         }
         Waiting::Holder(holder) => {
-            format!("{holder} is or may be the leader: waiting for it to confirm that or be marked Down")
+            format!(
+                "{holder} may still be the leader: waiting until it confirms its leadership or is \
+                marked Down"
+            )
         }
         Waiting::RestartGrace(grace) => format!(
             "the leader's daemon may be restarting or changing replicas: waiting up to {} for it to \

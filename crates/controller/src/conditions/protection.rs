@@ -80,10 +80,10 @@ fn lost_leader(snapshot: &Snapshot) -> Option<Condition> {
     };
     let lost = snapshot.members.iter().find(led)?.name.as_str();
     let message = format!(
-        "{lost} is Down and was the leader at last contact. Its payload has been stopped if one of its \
-         daemon replicas is running and can reach its API server; otherwise the payload may still be \
-         running, so check that cluster or power it off. If {lost} will not come back: flagship fleet \
-         forget {lost} --reason 'gone for good'"
+        "{lost} is Down and was the leader at last contact, so its payload may still be running. The \
+         payload has been stopped only if a daemon replica there is running and can reach its API server. \
+         Check that cluster or power it off. If {lost} will not come back: flagship fleet forget {lost} \
+         --reason 'gone for good'"
     );
     Some(Condition::new(ConditionType::SplitBrainProtected, false, "LeaderLost", message))
 }
@@ -113,8 +113,8 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
     let not = |reason: &str, message: String| {
         Some(Condition::new(ConditionType::SplitBrainProtected, false, reason, message))
     };
-    let until = "Until that is fixed, failover needs a spec.hooks.beforePromote hook that fences the \
-        leader, or an administrator who forces it";
+    let until = "Until that is fixed, another member takes over only if its spec.hooks.beforePromote hook \
+        fences the leader, or if an administrator forces it to lead";
     match &view.reach {
         Reachability::Up => {}
         Reachability::Down { since, error } => {
@@ -205,24 +205,26 @@ fn beside_a_lost_replica(snapshot: &Snapshot, view: &View<'_>) -> Condition {
         StandbyReplica::Beside { here: Some(here) } => {
             let message = format!(
                 "{granted}, and a second daemon replica is ready, but both replicas appear to be on node \
-                 {here}. If that node fails or hangs, {alone}. Move one replica to another node, and set \
-                 NODE_NAME on both as deploy/manager.yaml does. {remedy}"
+                 {here}. If that node fails or hangs, {alone}. Move one replica to another node. Each \
+                 replica reads its node from NODE_NAME, so set that on both as deploy/manager.yaml does. \
+                 {remedy}"
             );
             Condition::new(which, false, "OneNode", message)
         }
         StandbyReplica::Beside { here: None } => {
             let message = format!(
-                "{granted}, and a second daemon replica is ready, but it is unknown whether it runs on \
-                 another node. If both share a node that fails or hangs, {alone}. Set NODE_NAME on both \
-                 replicas as deploy/manager.yaml does. {remedy}"
+                "{granted}, and a second daemon replica is ready, but NODE_NAME is not set, so the daemon \
+                 cannot tell whether the replicas run on different nodes. If both share a node that fails \
+                 or hangs, {alone}. Set NODE_NAME on both replicas as deploy/manager.yaml does. {remedy}"
             );
             Condition::new(which, false, "NodeUnknown", message)
         }
         StandbyReplica::Missing { here: None } => {
             let message = format!(
-                "{granted}, but it is unknown whether a second daemon replica is ready. If there is none \
-                 and this one crashes or hangs, {alone}. Set NODE_NAME on the daemon as \
-                 deploy/manager.yaml does. {remedy}"
+                "{granted}, but no second daemon replica has been seen. If this one crashes or hangs, \
+                 {alone}. Run a second replica on another node. NODE_NAME is not set either, and the \
+                 daemon needs it to tell that the nodes differ: set it as deploy/manager.yaml does. \
+                 {remedy}"
             );
             Condition::new(which, false, "NodeUnknown", message)
         }

@@ -47,7 +47,7 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
         let message = format!(
             "this member lost the leader lease and is stopping the payload, but an operator keeps \
              recreating its pods: {}. Another cluster takes over after spec.election.stopGrace even if \
-             they are still running, so stop that operator in this cluster",
+             they are still running, so the payload could run twice. Stop that operator in this cluster",
             names(&view.progress.restarted)
         );
         return Some(stalled("PodsRestarted", message));
@@ -55,11 +55,10 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
     if !view.progress.unconfirmed.is_empty() {
         let message = format!(
             "this member lost the leader lease, and the nodes of these pods have not confirmed that they \
-             terminated: {}. A member that cannot reach this one takes over after \
-             spec.election.stopGrace regardless; one that can reach it waits until the pods are gone. \
-             They are not force-deleted, because that would only hide that they may still be running. \
-             Check their nodes: once you are certain that a node is powered off, delete its Node object, \
-             which also removes its pods",
+             terminated: {}. A member that can reach this one waits until the pods are gone. Any other \
+             member takes over after spec.election.stopGrace regardless. The pods may still be running, so \
+             the daemon does not force-delete them. Check their nodes: once you are certain that a node is \
+             powered off, delete its Node object, which also removes its pods",
             names(&view.progress.unconfirmed)
         );
         return Some(stalled("PodsUnconfirmed", message));
@@ -211,8 +210,8 @@ pub(crate) fn ready(
     if let Some(lapse) = lapse.filter(|lapse| !lapse.left.is_zero()) {
         let times = lapse.times;
         let message = format!(
-            "the payload failed to become or stay available while this member was the leader \
-             (consecutive failures: {times}), so it is not a failover target until \
+            "the payload failed to become or stay available while this member was the leader (consecutive \
+             failures: {times}). This member is not a failover target until the time in \
              status.failedLead.until. A switchover that names this member still works"
         );
         return Condition::new(which, false, "FailedAsLeader", message);
@@ -296,8 +295,12 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
             let message = format!("{} left in this cluster from when it was the leader", objects(left));
             Condition::new(which, false, "LeftBehind", message)
         }
-        (false, _) => {
-            Condition::new(which, false, "NotLeading", "the payload runs only in the leader's cluster")
-        }
+        (false, _) => Condition::new(
+            which,
+            false,
+            "NotLeading",
+            "this member is not the leader, so the payload is \
+                not applied in this cluster; this is normal for a standby or a witness",
+        ),
     }
 }

@@ -32,7 +32,8 @@ pub(crate) fn serving(view: &View<'_>) -> Condition {
                 WHICH,
                 false,
                 "NotLeading",
-                "the payload runs only in the leader's cluster",
+                "this member is not the leader, so it does not run the payload; this is normal for a \
+                 standby or a witness",
             );
         }
     }
@@ -77,13 +78,18 @@ fn unavailable(view: &View<'_>) -> Condition {
         ),
         (Diagnosis::BadRelease, _) => (
             if report.overdue { "BadRelease" } else { "RollingOut" },
-            stays(view, "this workload has not been available since its last edit"),
+            stays(
+                view,
+                "this workload has not been available since its last edit. The edit is the likely \
+                cause, and another cluster would run the same revision",
+            ),
         ),
         (Diagnosis::Rollout, _) => (
             "Unavailable",
             stays(
                 view,
-                "it would delete the old pods that are still serving during another workload's rollout",
+                "another workload is in the middle of a rollout. Only its old pods are serving, and a \
+                 failover would delete them",
             ),
         ),
         _ => (if report.settled || report.overdue { "Unavailable" } else { "Starting" }, countdown(view)),
@@ -133,7 +139,7 @@ fn countdown(view: &View<'_>) -> String {
             let at = clock(wall_time(view, *until));
             format!(
                 "Unless the payload becomes available, it fails over to a healthy standby within {left}, \
-                 at {at}, if the preflight checks pass"
+                 at {at}. The preflight checks must pass first"
             )
         }
         _ if view.settings.is_some_and(|settings| settings.health.promote_timeout.is_none()) => {

@@ -99,17 +99,18 @@ impl Fencing {
 
     async fn put_up(&self) -> Result<Fence, Fence> {
         if self.impersonates {
-            let message = "admission policy fencing covers only writes by the daemon's own ServiceAccount, \
-                but with --default-service-account the daemon impersonates another one: remove \
-                spec.election.fencing, or use a fencing hook";
+            let message = "admission policy fencing is not active. The daemon runs with \
+                --default-service-account, so it writes the payload as another ServiceAccount. The policy \
+                would check only the daemon's own ServiceAccount. Remove spec.election.fencing, or use a \
+                fencing hook";
             return Err(Fence::Missing { reason: "Impersonated", message: message.into() });
         }
         let (daemon, pod) = self.who_am_i().await.map_err(|error| missing(&error))?;
         if let Some(pod) = pod.as_ref().filter(|pod| **pod != self.holder) {
             let message = format!(
-                "this daemon identifies itself as {}, but its token belongs to pod {pod}, so the \
-                 admission policy would reject its writes: set POD_UID to the pod's UID as \
-                 deploy/manager.yaml does",
+                "this daemon identifies itself as {}, but its token belongs to pod {pod}. The admission \
+                 policy would reject its writes unless the two match. The daemon reads its identity from the \
+                 environment variable POD_UID: set that to the pod's UID, as deploy/manager.yaml does",
                 self.holder
             );
             return Err(Fence::Missing { reason: "HolderUnknown", message });

@@ -34,8 +34,8 @@ pub(crate) fn stall(error: &JoinError, callsign: &Callsign, commands: Commands<'
              applied here or this MultiCluster was restored into the wrong cluster: revert that change"
         ),
         JoinError::CallsignTaken(_) => format!(
-            "{error}. If this MultiCluster was restored from another cluster's backup, its restored \
-             payload runs in addition to the leader's until you delete the MultiCluster: {}",
+            "{error}. If this MultiCluster was restored from another cluster's backup, the restored payload \
+             is running here as a second copy. To stop that copy, delete this MultiCluster: {}",
             commands.delete()
         ),
         JoinError::WrongCallsign(..) if !is_new => format!(

@@ -27,7 +27,7 @@ impl Session {
         let told = std::mem::replace(&mut self.told_of_memory, kept.clone());
         if kept.put_back > told.put_back {
             let note = "the MultiCluster status was overwritten with an older copy, for example by a \
-                restore; this member wrote its current election state back";
+                restore. This member wrote its current election state back; no action is needed";
             self.history.tell(Happening::warning("RecordPutBack", note));
         }
         if kept.old_crd && !told.old_crd {

@@ -81,7 +81,10 @@ impl Session {
                 "delete that MultiCluster (which stops its payload in this cluster)",
             ),
             Refusal::Annotated => (
-                format!("callsign {callsign} was in use by another {holder} while this MultiCluster existed"),
+                format!(
+                    "this MultiCluster is still marked as a duplicate (another {holder} used callsign \
+                    {callsign} earlier)"
+                ),
                 "make sure that nothing else still uses it",
             ),
         };

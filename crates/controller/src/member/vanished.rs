@@ -124,8 +124,8 @@ impl Session {
     }
 
     async fn stop_round(&mut self, status: &MultiClusterStatus, tracker: &Tracker) -> Result<(), String> {
-        let note = "the MultiCluster was deleted without its finalizer; stopping the payload, since another member \
-                    will start it";
+        let note = "the MultiCluster was deleted without its finalizer, which left its payload running. \
+            Another member will start the payload, so the daemon is stopping this copy";
         self.history.tell(Happening::warning("PayloadUnleased", note).throttled("vanished".into()));
         let pods = Promised::of(status).map(|promised| self.pods_left(promised.stop_grace));
         let (cluster, owner) = (self.payload_cluster(), self.identity.owner());

@@ -152,7 +152,8 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
     let protected = conditions::get(&status.conditions, ConditionType::SplitBrainProtected);
     match protected.is_some_and(|protected| protected.reason == CANNOT_STOP) {
         true => Stops::Refused(
-            "the previous daemon process failed this check, and the current one has not repeated it yet"
+            "a dry run of stopping the payload failed in the previous daemon process, and the current \
+             process has not repeated it yet"
                 .into(),
         ),
         false => Stops::NotAsked,
@@ -207,7 +208,9 @@ pub(crate) async fn try_to_stop(
                 Some(_) => Ok(tried),
                 None if planted::has(PlantedBug::ReadsAreEnough) => Ok(tried),
                 None => {
-                    Err("the daemon could not renew its own Lease in time, so deletes may fail too".into())
+                    Err("the daemon could not renew its own Lease in time. The API server may be failing \
+                        other writes too, including deletes of the payload"
+                        .into())
                 }
             }
         });

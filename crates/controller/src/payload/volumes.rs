@@ -52,7 +52,8 @@ impl Steps {
                 found.into_iter().flatten().filter(|obstacle| obstacle.severity > Severity::Warning)
             {
                 if care.warned.insert(obstacle.cause.clone()) {
-                    let note = format!("{obstacle}. A failover would lose its data");
+                    let note =
+                        format!("{obstacle}. Until that is fixed, a failover would lose the volume's data");
                     self.happenings.tell(Happening::warning("PayloadWarning", note).event_only());
                 }
             }

@@ -147,7 +147,8 @@ impl ChainRecord {
 
 fn not_renewed() -> Denied {
     Denied::Refused(
-        "this daemon replica could not renew its Lease in time, so another replica may have taken over"
+        "this daemon replica could not renew its Lease in time, so it does not change the payload until it \
+         holds the Lease again (another replica may have taken over)"
             .into(),
     )
 }

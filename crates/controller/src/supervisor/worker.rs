@@ -422,8 +422,8 @@ async fn leaves_payload(session: &mut Session) -> bool {
         Ok(leaves) => leaves,
         Err(_) if session.left_nothing => {
             warn!(
-                "API server unreachable at shutdown; at last contact this cluster ran no payload that \
-                needs a leader lease"
+                "API server unreachable at shutdown. At last contact this member had no payload that must be \
+                 stopped first, so the shutdown continues"
             );
             false
         }

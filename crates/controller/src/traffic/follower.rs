@@ -200,7 +200,11 @@ impl Follower {
 
     fn may_write(&self) -> Result<(), Astray> {
         if self.replica_lease.held_until().is_none() || self.node.snapshot().name_in_use {
-            return Err(not_written("another daemon replica may have taken over this member"));
+            return Err(not_written(
+                "another daemon may have taken over this member (this replica's Lease \
+                was not renewed in time, or the member name is a duplicate). Retrying; no action is needed \
+                unless this persists. If it does, see the Ready condition",
+            ));
         }
         Ok(())
     }
@@ -217,7 +221,10 @@ pub(crate) fn has_followed(status: &MultiClusterStatus) -> bool {
 }
 
 pub(crate) fn not_started() -> Astray {
-    not_written("this member has not started with these settings yet")
+    not_written(
+        "this member has not started with its current spec yet. No action is needed unless this \
+        persists. If it does, see the Ready condition",
+    )
 }
 
 fn not_written(why: &str) -> Astray {

@@ -231,7 +231,9 @@ impl Route<'_> {
         let mut foreign = self.slices().filter(|slice| !slices::is_own(slice, self.identity));
         if let Some(slice) = foreign.find(|slice| slice.endpoints.iter().flatten().next().is_some()) {
             let problem = format!(
-                "also routes to EndpointSlice {}, which this MultiCluster does not manage",
+                "also routes to EndpointSlice {}, which this MultiCluster does not manage, so some traffic \
+                 may miss the leader: find out what writes that EndpointSlice, and delete it if it is a \
+                 leftover",
                 slice.name_any()
             );
             return Err(self.astray("ForeignEndpoints", &problem));

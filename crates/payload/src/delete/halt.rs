@@ -106,11 +106,13 @@ impl Deletion<'_> {
         let ids = Vec::from_iter(&resources);
         let (searched, protected) = join(tracked.search(), self.protect_volumes(&ids, owner)).await;
         if let Err(unprotected) = &protected {
-            tracing::warn!(error = %unprotected.error, "not deleting custom resources until their volumes are protected");
+            tracing::warn!(error = %unprotected.error, "cannot protect the volumes of custom resources, so \
+                those resources are not deleted yet; retrying");
             resources.retain(|id| !unprotected.holds_back(id));
         }
         if let Err(error) = &searched {
-            tracing::warn!(%error, "not deleting custom resources until their workloads have been found");
+            tracing::warn!(%error, "cannot find the workloads of custom resources, so those resources are \
+                not deleted yet; retrying");
             resources = tracked.untracked(resources).await;
         }
         self.ask_once(&Vec::from_iter(&resources), owner).await;

@@ -100,13 +100,15 @@ impl Integration for Flux {
             ),
             (
                 spec["targetNamespace"].as_str().is_some_and(|target| target != id.namespace),
-                "runs its pods in another namespace, where a stop cannot wait for them without RBAC \
-                 permissions: bind the daemon to the role edit there too",
+                "runs its pods in another namespace. When the daemon stops the payload, it needs RBAC \
+                 permissions there to wait for those pods: bind the daemon to the ClusterRole edit in that \
+                 namespace too",
             ),
             (
                 orphans(spec),
-                "does not delete its objects when it is deleted, so a stop deletes the workloads itself and \
-                 stalls on any custom resource that runs pods: set spec.deletionPolicy to Delete",
+                "does not delete its objects when it is deleted. To stop the payload, the daemon then \
+                 deletes the workloads itself, but gets stuck on any custom resource that runs pods: set \
+                 spec.deletionPolicy to Delete",
             ),
             (
                 kind == Kind::Kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),

@@ -40,8 +40,9 @@ pub(crate) fn ambiguous(object: &PlannedObject) -> Option<ParseWarning> {
         return None;
     }
     let message = format!(
-        "{} has another tool's annotation against deletion, so it and its operator's pods keep running when \
-         the leader changes: if it runs pods, set the annotation {DELETION_ANNOTATION} to delete or keep",
+        "{} has another tool's annotation against deletion, so Flagship keeps it when the leader changes. \
+         Any pods that its operator runs for it keep running on the old leader. If it has pods, set the \
+         annotation {DELETION_ANNOTATION} to delete (to stop them) or keep (to accept this)",
         object.id
     );
     Some(ParseWarning { place: object.place.clone(), line: object.place.line, message })

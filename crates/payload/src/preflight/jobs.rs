@@ -43,8 +43,8 @@ impl Cluster {
                 && self.may_not_set_last_schedule_time(id).await
             {
                 let cause = format!(
-                    "the daemon cannot carry over the last run time of {id}, so a run that is due during a \
-                     leader change would be skipped"
+                    "the daemon is not allowed to set status.lastScheduleTime of {id}, so that CronJob \
+                     would skip a run that is due during a leader change"
                 );
                 let remedy = format!(
                     "grant the daemon the RBAC permission to patch cronjobs/status in namespace {}",

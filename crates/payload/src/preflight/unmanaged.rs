@@ -53,13 +53,15 @@ impl Cluster {
         let (cause, remedy) = match self.other_owner(metadata, label) {
             Some(other) => (
                 format!(
-                    "{id} is in this payload but belongs to {other}, so it runs twice whenever another member leads"
+                    "{id} is in this payload but belongs to {other}. This member never stops it, so it runs \
+                     twice whenever another member leads"
                 ),
                 "use another name or namespace in one of the two payloads",
             ),
             None => (
                 format!(
-                    "{id} is in the payload but already runs here unmanaged, so it runs twice whenever another member leads"
+                    "{id} is in the payload but already runs here unmanaged. Flagship never stops it, so it \
+                     runs twice whenever another member leads"
                 ),
                 "set spec.apply.force to adopt it while this member leads, or back up its data and delete it",
             ),

@@ -148,8 +148,8 @@ impl Cluster {
             let secret = wanted.get(task)?.secret_in(plan);
             Some(secret.map_or_else(String::new, |name| {
                 format!(
-                    ": the image pull Secret {name} is only applied when this member becomes leader, so \
-                     create it outside the payload"
+                    ": the image pull Secret {name} is part of the payload, which this standby has not \
+                     applied. To pre-pull images, create the Secret outside the payload"
                 )
             }))
         };

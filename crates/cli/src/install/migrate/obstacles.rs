@@ -33,10 +33,10 @@ fn of_site(site: &Site<'_>) -> Vec<String> {
     unbound.retain(|namespace| !site.bound.iter().any(|bound| bound == namespace));
     let unbound = unbound.into_iter().map(|namespace| {
         format!(
-            "{context}: Flagship already runs here with the RBAC permissions of the proof of concept, \
-             and could not stop its payload in namespace {namespace} without them. Grant it its own: \
-             {kubectl} create rolebinding {PAYLOADS} --namespace {} --clusterrole=edit \
-             --serviceaccount={SYSTEM}:{DAEMON}",
+            "{context}: Flagship already runs here with the RBAC permissions of the proof of concept. The \
+             migration removes them, so the daemon could no longer stop its payload in namespace \
+             {namespace}. Grant the daemon its own permissions first: {kubectl} create rolebinding \
+             {PAYLOADS} --namespace {} --clusterrole=edit --serviceaccount={SYSTEM}:{DAEMON}",
             quoted(namespace)
         )
     });

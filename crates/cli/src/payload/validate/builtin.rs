@@ -104,8 +104,8 @@ pub(in crate::payload) fn check(objects: &[PlannedObject]) -> Report {
             match field.is_typo {
                 true => report.failures.push(format!("{at}: {path}: unknown field: {advice}")),
                 false => report.warnings.push(format!(
-                    "{at}: {path}: unknown field, which the API server rejects unless it is newer than \
-                     this CLI: {advice}"
+                    "{at}: {path}: unknown field, which the API server rejects unless the field was added \
+                     to Kubernetes after this CLI was built: {advice}"
                 )),
             }
         }

@@ -445,8 +445,8 @@ fn old_news(one: &Found<'_>, now: Timestamp) -> Option<String> {
     let label = owner_label(namespace, one.object.metadata.name.as_deref().unwrap_or_default());
     (silence.may_lead(status) || left_behind(status) > 0).then(|| {
         format!(
-            "{what}. It was forgotten, so the fleet no longer waits for it; list what is still running \
-             there: {} get all -A -l {MULTICLUSTER_LABEL}={label}",
+            "{what}. The fleet was told to forget this member and no longer waits for it. List what is \
+             still running in its cluster: {} get all -A -l {MULTICLUSTER_LABEL}={label}",
             one.kubectl
         )
     })

@@ -78,9 +78,9 @@ impl Checks {
         plan: impl Future<Output = Result<Plan, PlanError>>,
     ) -> Result<Findings, Aborted> {
         if self.node.snapshot().quorum && target.settings.destination.kube_config.is_some() {
-            let message = "spec.apply.kubeConfig cannot be used while the fleet is in Quorum mode, because \
-                the daemon cannot guarantee to stop a payload in a remote cluster in time: run a daemon in \
-                that cluster instead";
+            let message = "spec.apply.kubeConfig cannot be used while the fleet is in Quorum mode. In that \
+                mode the payload must stop before another member starts it, and the daemon cannot guarantee \
+                that in a remote cluster. Run a daemon in that cluster instead";
             return Err(Aborted::Invalid("PayloadElsewhere", message.into()));
         }
         let plan = plan.await?;
@@ -162,8 +162,8 @@ impl Checks {
         let progress = self.progress.borrow();
         let Validity::Invalid { reason, .. } = progress.validity else { return None };
         let cause = format!(
-            "the current payload could not be applied ({reason}), and moving it would delete the pods \
-             that are serving"
+            "the current payload could not be applied ({reason}). Pods of an earlier version are still \
+             serving, and moving the payload would delete them"
         );
         progress
             .serving

@@ -79,8 +79,9 @@ impl Preflight {
         let limit = *self.job_wait.borrow();
         wait.holds(self.checks.node.snapshot().term, limit, Instant::now()).then(|| {
             format!(
-                "failback is waiting up to {} for {running} in {} to finish: to move earlier, run a \
-                 switchover or set the annotation {FAILBACK_JOB_WAIT_ANNOTATION} there",
+                "failback is waiting up to {} for {running} in {} to finish. No action is needed. To move \
+                 earlier, run a switchover, or set a shorter wait in the annotation \
+                 {FAILBACK_JOB_WAIT_ANNOTATION} on the leader's MultiCluster",
                 format_duration(limit),
                 self.checks.node.snapshot().member
             )

@@ -87,7 +87,7 @@ impl Preflight {
         loop {
             if !self.checks.node.snapshot().members.iter().any(|member| member.name == *to && member.linked) {
                 return Verdict::Failed(
-                    "the connection to it was lost: retry when it is reachable again".into(),
+                    "the leader lost its connection to that member: retry when it is reachable again".into(),
                 );
             }
             self.submit(PreflightInput::Send(to.clone(), PreflightMessage::Request(id))).await;

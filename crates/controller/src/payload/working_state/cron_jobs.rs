@@ -129,8 +129,8 @@ fn warn_of_unknown_run(steps: &Steps, live: &CronJob, directive: &Directive) -> 
         return false;
     }
     let note = format!(
-        "no recent record of when {id} last ran in {predecessor}, so a run that was due during the \
-         failover or switchover is skipped"
+        "this member has no recent record of when {id} last ran in {predecessor}. If a run was due while the \
+         payload moved to this cluster, it is skipped: start it manually if you need it"
     );
     steps.happenings.tell(Happening::warning("CronJobRunUnknown", note).under(*term).event_only());
     true
@@ -157,8 +157,9 @@ pub(super) async fn restore(steps: &Steps, targets: watch::Receiver<Target>) {
                     && warned.replace(term) != Some(term)
                 {
                     let note = format!(
-                        "a CronJob run that was due during the failover or switchover may be \
-                        skipped: {refusal}"
+                        "cannot restore status.lastScheduleTime of {} ({refusal}). If a run was due while \
+                         the payload moved to this cluster, it may be skipped: check whether it ran",
+                        cron_job.id
                     );
                     steps
                         .happenings

@@ -140,7 +140,9 @@ impl Deletion<'_> {
             match self.unless_precaution(volume.deleted_with.is_some(), self.retain(volume, label)).await {
                 // The preflight refuses a voluntary move for this, unless the loss was accepted.
                 Err(DeleteError::Api(error)) if !error.is_transient() => {
-                    tracing::warn!(pvc = %volume.id, %error, "cannot retain the PersistentVolume of a PVC that will be deleted");
+                    tracing::warn!(pvc = %volume.id, %error, "cannot retain the PersistentVolume of a PVC \
+                        that will be deleted; the payload is stopped anyway, so the volume's data may be \
+                        lost");
                 }
                 other => other?,
             }
@@ -188,7 +190,8 @@ impl Deletion<'_> {
         match tokio::time::timeout(limit, Box::pin(write)).await {
             Ok(Err(denied @ DeleteError::Denied(_))) => return Err(denied),
             Ok(Err(error)) => {
-                tracing::info!(%error, "skipped an optional step of protecting a volume from deletion")
+                tracing::info!(%error, "an optional step of protecting a volume from deletion failed and \
+                    was skipped; no action is needed")
             }
             Ok(Ok(())) | Err(_) => {}
         }

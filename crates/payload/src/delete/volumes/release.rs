@@ -83,7 +83,8 @@ impl Deletion<'_> {
             && let Ok(Err(error)) =
                 tokio::time::timeout(AFTER_STOP, self.release_in(&namespaces, owner)).await
         {
-            tracing::info!(%error, "cannot remove the deletion protection from volumes; it stays until the payload runs here again");
+            tracing::info!(%error, "cannot remove the deletion protection from volumes; they stay protected \
+                until the payload runs here again, and no action is needed");
         }
     }
 
