@@ -258,7 +258,7 @@ fn a_configuration_that_no_daemon_wrote_is_refused_by_field() {
         ("voters: has 10 names", |stored| stored.voters = (0..10).map(|n| format!("v{n}")).collect()),
         ("voters[0]: ", |stored| stored.voters[0] = "New York".into()),
         ("leaseDuration: \"3 s\" is not a valid duration", |stored| {
-            stored.lease_duration = Some("3 s".into())
+            stored.lease_duration = Some("3 s".into());
         }),
         ("leaseDuration: \"169h\" is too long", |stored| stored.lease_duration = Some("169h".into())),
         ("stopGrace: ", |stored| stored.stop_grace = Some(String::new())),

@@ -251,7 +251,7 @@ impl Intake {
             match opened {
                 Ok(file) => return Arc::new(file),
                 Err(error) => {
-                    teller.tell_trouble(&format!("the witness cannot serve fleet {callsign}: {error}"))
+                    teller.tell_trouble(&format!("the witness cannot serve fleet {callsign}: {error}"));
                 }
             }
             sleep(RETRY).await;

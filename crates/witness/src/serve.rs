@@ -379,7 +379,7 @@ impl Seat {
         match event {
             Ok(event) => self.teller.tell(&event, &running.node.snapshot().member),
             Err(RecvError::Lagged(lost)) => {
-                warn!(lost, "some events were not logged because their queue overflowed")
+                warn!(lost, "some events were not logged because their queue overflowed");
             }
             // The node's end is seen on its task.
             Err(RecvError::Closed) => {}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
+use flagship_k8s_api::{ConditionType, MemberStatus, MultiCluster, MultiClusterStatus, conditions};
 use flagship_payload::{GroupKind, Owner, PodReason, Readiness, assess, deployer};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::Selector;
@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::objects::{listed, metadata};
 use crate::cluster::Cluster;
+use crate::connect::settings::WITNESS;
 use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, kind, multiclusters};
 use crate::operator::scene::Scene;
@@ -69,16 +70,6 @@ impl State {
         let condition = conditions::get(&self.status.conditions, which).filter(|_| self.is_current());
         condition
             .map_or("its daemon has not processed the MultiCluster yet".into(), |one| one.message.clone())
-    }
-
-    /// The names of the members that could run the payload.
-    pub(crate) fn peers(&self) -> impl Iterator<Item = &str> {
-        let rows = self
-            .status
-            .members
-            .iter()
-            .filter(|row| row.state != "Left" && row.role.as_deref() != Some("Witness"));
-        rows.map(|row| row.name.as_str())
     }
 
     /// The MultiCluster as a manifest, with this merge patch of its spec.
@@ -229,6 +220,20 @@ impl Member {
         if state.holds(ConditionType::Stalled).is_some() {
             return Ok(Readiness::Failed(state.why_not(ConditionType::Stalled)));
         }
+        let silent = state.object.spec.election.voters.iter().filter(|voter| {
+            !state.status.members.iter().any(|row| row.name == **voter && row.state == "Alive")
+        });
+        let silent = listed(silent);
+        if state.has(ADOPTING_ANNOTATION)
+            && state.is_current()
+            && state.status.leader.is_none()
+            && !silent.is_empty()
+        {
+            // The daemon's own advice is for voters that are lost, and not for those that are starting.
+            return Ok(Readiness::InProgress(format!(
+                "a new fleet needs all its voters once, and has no link to {silent} yet"
+            )));
+        }
         if state.holds(ConditionType::PayloadApplied).is_none() {
             return Ok(Readiness::InProgress(state.why_not(ConditionType::Ready)));
         }
@@ -302,14 +307,46 @@ fn without_empty(value: &Value) -> Value {
     fields.filter(|(_, field)| *field != json!({})).collect()
 }
 
-/// The members that these know of, and that are in none of the clusters given.
+/// The members that these know of, that could run the payload, and that are in none of the clusters given.
 pub(crate) fn unlisted<'a>(
     members: &[Member],
     states: impl IntoIterator<Item = &'a State>,
 ) -> Option<String> {
-    let mut names: Vec<&str> = states.into_iter().flat_map(State::peers).collect();
-    names.retain(|name| members.iter().all(|member| member.name != *name));
+    let rows: Vec<&MemberStatus> = states.into_iter().flat_map(|state| &state.status.members).collect();
+    // A daemon that has just taken over lists no roles yet.
+    let is_witness =
+        |name: &str| match rows.iter().filter(|row| row.name == name).find_map(|row| row.role.as_deref()) {
+            Some(role) => role == "Witness",
+            None => name == WITNESS,
+        };
+    let present = rows.iter().filter(|row| row.state != "Left").map(|row| row.name.as_str());
+    let mut names: Vec<&str> = present
+        .filter(|name| !is_witness(name) && members.iter().all(|member| member.name != *name))
+        .collect();
     names.sort_unstable();
     names.dedup();
     (!names.is_empty()).then(|| listed(names))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state(members: &Value) -> State {
+        let json = json!({"metadata": {}, "spec": {}, "status": {"members": members}});
+        let object: MultiCluster = serde_json::from_value(json.clone()).unwrap();
+        State { json, status: object.status.clone().unwrap(), object }
+    }
+
+    #[test]
+    fn a_witness_is_not_missed_even_where_its_role_is_unknown() {
+        let row = |name: &str, role: Option<&str>| json!({"name": name, "state": "Alive", "role": role});
+        let restarted = state(&json!([row("judge", None), row("witness", None), row("west", None)]));
+        let informed = state(&json!([row("judge", Some("Witness")), {"name": "north", "state": "Left"}]));
+        assert_eq!(unlisted(&[], [&restarted, &informed]).as_deref(), Some("west"));
+        assert_eq!(
+            unlisted(&[], [&state(&json!([row("witness", Some("Standby"))]))]).as_deref(),
+            Some("witness")
+        );
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use flagship_k8s_api::MULTICLUSTER_LABEL;
-use flagship_payload::{ObjectId, parse};
+use flagship_payload::{Change, ObjectId, dependencies, parse};
 use serde_json::{Value, json};
 
 use super::args::{ApplyArgs, InputArgs};
@@ -156,6 +156,14 @@ impl<'a> Rollout<'a> {
         if self.args.prune {
             old.ids().filter(|id| !given.contains(id)).for_each(|id| new.set(id, None));
         }
+        let needs = |id: &ObjectId| new.get(id).map(|object| dependencies(id, object)).unwrap_or_default();
+        let needed: BTreeSet<ObjectId> = new.ids().flat_map(|id| needs(id).into_keys()).collect();
+        let removed = listed(needed.iter().filter(|id| old.get(id).is_some() && new.get(id).is_none()));
+        if !removed.is_empty() {
+            return Err(Stop::failure(printable(&format!(
+                "--prune would remove {removed}, which the application still uses: add that to the files, or omit --prune"
+            ))));
+        }
         let unfinished = self.standbys.iter().find(|one| one.state.has(UNRELEASED_ANNOTATION));
         if let Some(other) = unfinished.filter(|_| old != new && !state.has(UNRELEASED_ANNOTATION)) {
             return Err(Stop::failure(self.scene.hints.complete(&format!(
@@ -207,6 +215,12 @@ impl<'a> Rollout<'a> {
         print(&text(&changes, Style::detect())?)?;
         if changes.changes.is_empty() {
             say(&format!("{}: the running objects do not change", self.leader.member.context()))?;
+        }
+        let is_configuration = |change: &Change| ["ConfigMap", "Secret"].contains(&change.id.kind.as_str());
+        if !changes.changes.is_empty() && changes.changes.iter().all(is_configuration) {
+            say(
+                "Only configuration changes, so no pod restarts. Pods that read it at startup keep the old values until their next rollout.",
+            )?;
         }
         for standby in self.standbys.iter().filter(|one| one.old != one.new) {
             standby.dry_run().await?;
@@ -390,7 +404,12 @@ impl Update {
             &cluster.context,
             &format!(
                 "payload updated: {}",
-                listed(changed.iter().map(|id| format!("{} {}", id.kind, id.name)))
+                listed(changed.iter().map(|id| format!(
+                    "{} {}{}",
+                    id.kind,
+                    id.name,
+                    if self.new.get(id).is_none() { " (removed)" } else { "" }
+                )))
             ),
         )
     }

@@ -174,7 +174,7 @@ impl<'a> Chain<'a> {
             match chain.look_again(owner).await {
                 Err(error) if chain.asking.is_empty() => return Err(error.into()),
                 Err(error) => {
-                    tracing::debug!(%error, "cannot refresh the workloads while deletions are in progress")
+                    tracing::debug!(%error, "cannot refresh the workloads while deletions are in progress");
                 }
                 Ok(()) => {}
             }

@@ -97,6 +97,8 @@ async fn failed_release(shell: &Shell) -> Result<()> {
         shell.run(&format!("{kubectl} get mc web -o jsonpath='{{.spec.payload}}'")).await
     };
     let good = stored(WEST).await?;
+    let export = format!("{EAST} get deployment web -o yaml | flagship payload apply {FLEET} --prune -f -");
+    shell.fails(&export, &["would remove Secret shop/web, which the application still uses"]).await?;
     let neighbour = format!("flagship payload apply {FLEET} -f web.yaml -f blog.yaml");
     shell.fails(&neighbour, &["Deployment shop/blog already exists outside the payload"]).await?;
     let unschedulable =

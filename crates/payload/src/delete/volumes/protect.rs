@@ -191,7 +191,7 @@ impl Deletion<'_> {
             Ok(Err(denied @ DeleteError::Denied(_))) => return Err(denied),
             Ok(Err(error)) => {
                 tracing::info!(%error, "an optional step of protecting a volume from deletion failed and \
-                    was skipped; no action is needed")
+                    was skipped; no action is needed");
             }
             Ok(Ok(())) | Err(_) => {}
         }
