@@ -37,7 +37,11 @@ impl Integration for ArgoCd {
             None => label(object, INSTANCE_LABEL).filter(|_| has_written)?,
         };
         let release = "delete it without cascading, so that its objects stay, as in docs/protect.md#argo-cd";
-        Some(Deployer { name: format!("Argo CD Application {name}"), release, marks: &[TRACKING_ID, INSTANCE_LABEL] })
+        Some(Deployer {
+            name: format!("Argo CD Application {name}"),
+            release,
+            marks: &[TRACKING_ID, INSTANCE_LABEL],
+        })
     }
 
     /// Argo CD asks a person about `confirm`, and here is none to ask.
