@@ -59,7 +59,7 @@ fn status_and_check_read_a_fleet_that_is_well_and_one_that_is_not() {
         let kubeconfig = world.kubeconfig().display().to_string();
         let clusters = ["--kubeconfig", &kubeconfig, "--context", "newyork", "--context", "sheffield"];
         let table = world.fleet.flagship.run(&[&["status"], &clusters[..]].concat())?;
-        for said in ["federation", "sheffield", "newyork", "leads"] {
+        for said in ["federation", "leader sheffield", "newyork"] {
             ensure!(table.to_lowercase().contains(said), "{said} is not in\n{table}");
         }
         let json: Value = serde_json::from_str(
