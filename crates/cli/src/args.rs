@@ -8,6 +8,11 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use flagship_types::OnShutdown;
 
+/// The defaults of `--service-account` and `--secret`, as the shipped manifests have them.
+pub(crate) const DAEMON_ACCOUNT: &str =
+    "kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager";
+pub(crate) const MEMBER_SECRET: &str = "flagship-tls";
+
 /// The daemon's settings.
 #[derive(Debug, Clone, Args)]
 pub struct RunArgs {
@@ -170,13 +175,13 @@ pub struct CheckArgs {
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
     /// Name of the Secret with a member's certificates. NAME and NAME-CALLSIGN are looked up in the MultiCluster's and the daemon's namespace
-    #[arg(long, value_name = "NAME", default_value = "flagship-tls")]
+    #[arg(long, value_name = "NAME", default_value = MEMBER_SECRET)]
     pub secret: String,
     /// The daemon's ServiceAccount, as NAMESPACE:NAME
     #[arg(
         long,
         value_name = "NAMESPACE:NAME",
-        default_value = "kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager"
+        default_value = DAEMON_ACCOUNT
     )]
     pub service_account: String,
     /// The daemon's --default-service-account, whose permissions are checked for payloads [default: read from the daemon's Deployment]

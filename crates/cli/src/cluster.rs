@@ -74,6 +74,15 @@ impl ClusterError {
 }
 
 impl Cluster {
+    /// The daemon's payload engine, with the user's credentials.
+    pub(crate) fn engine(&self) -> flagship_payload::Cluster {
+        flagship_payload::Cluster::new(
+            self.client.clone(),
+            flagship_payload::CALL_TIMEOUT,
+            std::sync::Arc::new(()),
+        )
+    }
+
     /// Waits for a call, but not for ever.
     pub(crate) async fn call<T>(
         &self,

@@ -1,9 +1,7 @@
 //! The payload of a MultiCluster as its cluster has it, read as the daemon reads it.
 
-use std::sync::Arc;
-
 use flagship_k8s_api::MultiClusterSpec;
-use flagship_payload::{CALL_TIMEOUT, Manifest, Owner, Plan, Reach, parse};
+use flagship_payload::{Manifest, Owner, Plan, Reach, parse};
 
 use crate::cluster::Cluster;
 
@@ -15,7 +13,7 @@ pub(crate) async fn of(
 ) -> Result<Vec<Manifest>, String> {
     // Wrong fields are reported for themselves.
     let Ok(settings) = spec.settings() else { return Ok(Vec::new()) };
-    let payloads = flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
+    let payloads = cluster.engine();
     let texts =
         payloads.read_sources(namespace, &settings.sources).await.map_err(|error| error.to_string())?;
     parse(&texts).map_err(|error| error.to_string())

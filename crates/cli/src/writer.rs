@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::exit::{Exit, Stop};
-use crate::install::objects::{self, Named};
+use crate::install::objects::{self, Named, items};
 use crate::out::print;
 use crate::style::{INDENT, Style, printable, wrap};
 
@@ -122,6 +122,27 @@ impl WriterArgs {
             Ok(patched.map(|object| Some(json!(object))).ok_or_else(|| "it keeps changing".to_owned()))
         };
         self.poll(&cluster.context, &format!("the update of {name}"), attempt).await
+    }
+
+    /// Adds the items of a manifest's list `field` that the live object lacks. `change` is reported if there were any.
+    pub(crate) async fn append(
+        &self,
+        cluster: &Cluster,
+        manifest: &Value,
+        field: &str,
+        change: &str,
+    ) -> Result<(), Stop> {
+        let name = Named::of_manifest(manifest);
+        let append = |live: &Value| {
+            let has = || items(&live[field]);
+            let missing: Vec<_> =
+                items(&manifest[field]).filter(|one| has().all(|other| other != *one)).collect();
+            Ok((!missing.is_empty()).then(|| json!({field: has().chain(missing).collect::<Vec<_>>()})))
+        };
+        match self.edit(cluster, &name, append).await? {
+            Some(_) => self.changed(&cluster.context, &format!("{name} {change}")),
+            None => Ok(()),
+        }
     }
 
     /// Does not wait for finalizers.

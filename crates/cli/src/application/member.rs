@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use flagship_k8s_api::{ConditionType, MemberStatus, MultiCluster, MultiClusterStatus, conditions};
 use flagship_payload::{GroupKind, Owner, PodReason, Readiness, assess, deployer};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube::core::Selector;
+use json_patch::merge;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -13,7 +12,7 @@ use super::objects::{listed, metadata};
 use crate::cluster::Cluster;
 use crate::connect::settings::WITNESS;
 use crate::exit::{Exit, Stop};
-use crate::install::objects::{Named, kind, multiclusters};
+use crate::install::objects::{Named, kind, multiclusters, selector};
 use crate::operator::scene::Scene;
 use crate::style::printable;
 use crate::writer::{Polled, WriterArgs, list, read};
@@ -92,20 +91,6 @@ impl State {
         }
         merge(&mut manifest["spec"], spec);
         manifest
-    }
-}
-
-/// Applies a JSON merge patch.
-pub(crate) fn merge(target: &mut Value, patch: &Value) {
-    let Some(fields) = patch.as_object() else { return target.clone_from(patch) };
-    if !target.is_object() {
-        *target = json!({});
-    }
-    for (key, value) in fields {
-        match value.is_null() {
-            true => drop(target.as_object_mut().map(|target| target.remove(key))),
-            false => merge(&mut target[key], value),
-        }
     }
 }
 
@@ -271,8 +256,7 @@ impl Member {
 
     /// Why a pod of the workload fails, in parentheses, if that can be read.
     async fn pod_failure(&self, workload: &Named, live: &Value) -> Option<String> {
-        let selector = serde_json::from_value::<LabelSelector>(live["spec"]["selector"].clone()).ok()?;
-        let selector = Selector::try_from(selector).ok()?.to_string();
+        let selector = selector(&live["spec"]["selector"])?.to_string();
         let pods = list(&self.cluster, &kind("v1", "Pod"), &workload.namespace, &selector).await.ok()?;
         let reason = pods.iter().filter_map(PodReason::of).find(|reason| reason.is_failure)?;
         Some(format!(" ({})", reason.text))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flagship_payload::{CALL_TIMEOUT, Catalog, ObjectId, Owner};
+use flagship_payload::{Catalog, ObjectId, Owner};
 use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 
@@ -49,13 +49,8 @@ pub(crate) fn controller(object: &Value) -> Option<String> {
     owner.or(certificate.map(|name| format!("cert-manager's Certificate {name}")))
 }
 
-/// The daemon's engine, with the user's credentials.
-pub(crate) fn engine(cluster: &Cluster) -> flagship_payload::Cluster {
-    flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()))
-}
-
 pub(crate) async fn catalog(cluster: &Cluster) -> Result<Arc<Catalog>, Stop> {
-    engine(cluster).catalog().await.map_err(|error| unplanned(&cluster.context, error.into()))
+    cluster.engine().catalog().await.map_err(|error| unplanned(&cluster.context, error.into()))
 }
 
 /// A set of objects as the value of an annotation: `GROUP/KIND/NAMESPACE/NAME`, parted by commas. Null if it is empty.

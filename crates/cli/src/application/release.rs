@@ -3,14 +3,14 @@
 //! That Secret is never edited. A new one is created, so that one write of the MultiCluster switches the whole payload and
 //! its generation tells when the daemon has applied it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::{MultiClusterSpec, PayloadFrom};
 use flagship_payload::{Manifest, ObjectId, Owner, SourceText, parse};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
-use super::objects::{SUPPORTS_LABEL, engine, id_of, supporting};
+use super::objects::{SUPPORTS_LABEL, id_of, supporting};
 use crate::cluster::Cluster;
 use crate::exit::Stop;
 use crate::install::objects::{Named, kind};
@@ -30,6 +30,8 @@ pub(crate) struct Release {
     sources: Vec<PayloadFrom>,
     /// Their content.
     texts: Vec<SourceText>,
+    /// Their objects, each with the first source that holds it.
+    origins: BTreeMap<ObjectId, String>,
 }
 
 impl Release {
@@ -43,7 +45,7 @@ impl Release {
             Stop::failure(format!("{context}: cannot read the payload of {}: {error}", owner.name))
         };
         let settings = spec.settings().map_err(|errors| invalid(super::objects::listed(errors)))?;
-        let texts = engine(cluster).read_sources(&owner.namespace, &settings.sources).await;
+        let texts = cluster.engine().read_sources(&owner.namespace, &settings.sources).await;
         let texts = texts.map_err(|error| unplanned(context, error.into()))?;
         let inline = texts.len().saturating_sub(spec.payload_from.len());
         let entries = std::iter::repeat_n(None, inline).chain(spec.payload_from.iter().map(Some));
@@ -53,6 +55,10 @@ impl Release {
                 None => own.push(text),
                 Some(entry) => {
                     release.sources.push(entry.clone());
+                    for manifest in manifests(std::slice::from_ref(&text)).unwrap_or_default() {
+                        let id = id_of(&Value::Object(manifest.body), &owner.namespace);
+                        release.origins.entry(id).or_insert_with(|| text.origin.clone());
+                    }
                     release.texts.push(text);
                 }
             }
@@ -90,12 +96,8 @@ impl Release {
     }
 
     /// The other source that holds this object, if one does.
-    pub(crate) fn source_of(&self, id: &ObjectId, namespace: &str) -> Option<&str> {
-        let holds = |text: &&SourceText| {
-            let all = manifests(std::slice::from_ref(text)).unwrap_or_default();
-            all.into_iter().any(|manifest| id_of(&Value::Object(manifest.body), namespace) == *id)
-        };
-        self.texts.iter().find(holds).map(|text| text.origin.as_str())
+    pub(crate) fn source_of(&self, id: &ObjectId) -> Option<&str> {
+        self.origins.get(id).map(String::as_str)
     }
 
     /// All of it, as the daemon will read it.

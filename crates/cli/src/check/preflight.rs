@@ -1,12 +1,9 @@
 //! The daemons' preflight checks, run now with the caller's credentials: a status says nothing of nodes, and a standby's
 //! own trial may be minutes old.
 
-use std::sync::Arc;
-
 use flagship_k8s_api::MultiClusterStatus;
 use flagship_payload::{
-    ApiError, CALL_TIMEOUT, Check, IGNORE_PREFLIGHT_ANNOTATION, Inventory, Obstacle, Owner, Severity,
-    VolumeAccess,
+    ApiError, Check, IGNORE_PREFLIGHT_ANNOTATION, Inventory, Obstacle, Owner, Severity, VolumeAccess,
 };
 use flagship_types::Term;
 use futures::future::join_all;
@@ -26,7 +23,7 @@ const MEMBERS: usize = 8;
 pub(super) async fn check(clusters: &[&Cluster], objects: &[Located], daemon: &str) -> Vec<Finding> {
     let per_cluster = clusters.iter().map(async |cluster| {
         // Shared, so the served kinds are discovered once.
-        let payloads = &flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
+        let payloads = &cluster.engine();
         let mut checks = Vec::new();
         for one in objects.iter().filter(|one| one.context == cluster.context) {
             checks.push(async move { (one, Box::pin(obstacles(cluster, payloads, one, daemon)).await) });

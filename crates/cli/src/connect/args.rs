@@ -1,12 +1,11 @@
 //! The flags of `flagship connect`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use flagship_types::{MemberName, PeerAddress};
 
-use crate::install::args::{ServiceType, annotation, word};
+use crate::install::args::{Login, ServiceType, annotation, word};
 use crate::witness::address;
 use crate::writer::WriterArgs;
 
@@ -43,12 +42,9 @@ pub struct ConnectArgs {
     /// Directory of the CA and its key [default: one under ~/.config/flagship/pki]
     #[arg(long, value_name = "DIR")]
     pub pki_dir: Option<PathBuf>,
-    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    pub kubeconfig: Option<PathBuf>,
-    /// How long the login program of a context may take [default: 30s]
-    #[arg(long, env = "FLAGSHIP_LOGIN_TIMEOUT", value_name = "DURATION", value_parser = flagship_types::parse_duration)]
-    pub login_timeout: Option<Duration>,
+    /// How to log in.
+    #[command(flatten)]
+    pub login: Login,
     /// How changes are made.
     #[command(flatten)]
     pub writer: WriterArgs,

@@ -13,8 +13,7 @@ use crate::check::report::Level;
 use crate::exit::{Exit, Stop};
 use crate::install::args::{Installation, ServiceType};
 use crate::install::objects::{Named, items, kind};
-use crate::install::{preflight, render, verify};
-use crate::style::printable;
+use crate::install::{in_context, preflight, render, verify};
 use crate::writer::{FIELD_MANAGER, Polled, list, read, say};
 
 /// What all daemons are told of the others.
@@ -83,8 +82,7 @@ impl<'a> Installer<'a> {
             return Ok(true);
         }
         let findings = preflight::findings(&site.cluster, &self.chosen, &self.manifests).await;
-        let findings = findings
-            .map_err(|error| Stop::new(Exit::Unreachable, printable(&format!("{context}: {error}"))))?;
+        let findings = findings.map_err(in_context(context))?;
         for finding in findings.iter().filter(|finding| finding.level != Level::Ok) {
             let level = if finding.level == Level::Fail { "error" } else { "warning" };
             say(&format!(
@@ -183,7 +181,7 @@ impl<'a> Installer<'a> {
     async fn service_address(&self) -> Polled<PeerAddress> {
         let cluster = &self.site.cluster;
         let service = read(cluster, &self.site.service_name()).await?.unwrap_or_default();
-        let (port, given) = (&service["spec"]["ports"][0], &service["status"]["loadBalancer"]["ingress"][0]);
+        let port = &service["spec"]["ports"][0];
         let (host, port) = match service["spec"]["type"].as_str() {
             Some("NodePort") => {
                 (node_address(&list(cluster, &kind("v1", "Node"), "", "").await?), &port["nodePort"])
@@ -197,7 +195,7 @@ impl<'a> Installer<'a> {
                     ),
                 ));
             }
-            _ => (given["ip"].as_str().or(given["hostname"].as_str()).map(Into::into), &port["port"]),
+            _ => (verify::address(&service).map(Into::into), &port["port"]),
         };
         let port = serde_json::from_value(port.clone());
         let address = host.and_then(|host: String| PeerAddress::parse(&host, port.ok()?).ok());

@@ -17,7 +17,7 @@ use crate::writer::{WriterArgs, list, read, say};
 
 const NAMESPACE: &str = "flagship-link-test";
 
-pub(super) type Target = (MemberName, PeerAddress);
+type Target = (MemberName, PeerAddress);
 
 pub(super) async fn run(writer: &WriterArgs, daemons: &[&Site], targets: &[Target]) -> Result<(), Stop> {
     // A witness remembers the addresses of an earlier run's fleet, and would dial them itself.

@@ -44,7 +44,7 @@ pub(crate) async fn run(args: &ConnectArgs) -> Result<Exit, Stop> {
     for ((_, installer), address) in work() {
         installer.changed_settings(address, &peers)?;
     }
-    let witness = outside_witness(args, &identities)?;
+    outside_witness(args, &identities)?;
 
     // The witness first: a later run knows it for the daemons' own by its Deployment.
     let (witnesses, daemons): (Vec<_>, Vec<_>) = work().partition(|((site, _), _)| site.is_witness);
@@ -84,7 +84,7 @@ pub(crate) async fn run(args: &ConnectArgs) -> Result<Exit, Stop> {
     }
     let daemons: Vec<&Site> = sites.iter().filter(|site| !site.is_witness).collect();
     let known = work().filter_map(|((site, _), address)| Some((site.name.clone(), address?.clone())));
-    let mut targets: Vec<_> = known.chain(witness).collect();
+    let mut targets: Vec<_> = known.collect();
     if !targets.iter().any(|(name, _)| name.as_str() == WITNESS) {
         targets.extend(MemberName::new(WITNESS).ok().zip(peers.witness));
     }
@@ -149,11 +149,11 @@ fn peers(args: &ConnectArgs, sites: &[Site], addresses: &[Option<PeerAddress>]) 
 }
 
 /// Issues the certificate of a witness that the user runs, and says how to start it.
-fn outside_witness(args: &ConnectArgs, identities: &Identities) -> Result<Option<link_test::Target>, Stop> {
+fn outside_witness(args: &ConnectArgs, identities: &Identities) -> Result<(), Stop> {
     let (Some(address), Some(dir), Ok(name)) =
         (&args.witness_address, &identities.dir, MemberName::new(WITNESS))
     else {
-        return Ok(None);
+        return Ok(());
     };
     identities.secret(&args.writer, &name, &SecretSettings::for_cluster())?;
     say(&format!(
@@ -164,8 +164,7 @@ fn outside_witness(args: &ConnectArgs, identities: &Identities) -> Result<Option
         address.host(),
         address.port(),
         quoted(&address.to_string())
-    ))?;
-    Ok(Some((name, address.clone())))
+    ))
 }
 
 fn tell_where_the_key_is(identities: &Identities) -> Result<(), Stop> {

@@ -6,7 +6,6 @@ use serde_json::Value;
 use super::args::ConnectArgs;
 use super::settings::{self, ADDRESS, Setting, WITNESS, WITNESS_ADDRESS};
 use crate::application::objects::catalog;
-use crate::args::ClusterArgs;
 use crate::cluster::Cluster;
 use crate::exit::{Exit, Stop};
 use crate::install::args::MAX_LABEL;
@@ -68,19 +67,15 @@ impl Site {
         let named = word.split_once('=').filter(|_| !is_witness);
         let context = named.map_or(word, |(_, context)| context);
         let wanted = named.map(|(name, _)| name).or(is_witness.then_some(WITNESS));
-        let flags = ClusterArgs {
-            kubeconfig: args.kubeconfig.clone(),
-            login_timeout: args.login_timeout,
-            all_namespaces: true,
-            ..ClusterArgs::default()
-        };
+        let flags = args.login.clusters().whole();
         let cluster = install::reach_one(&flags, context).await?;
         let name = wanted.map_or_else(|| name_of(context), Into::into);
         let name = MemberName::new(&name).map_err(|error| {
             Stop::new(Exit::Usage, format!("context {context} needs a name, as in NAME={context}: {error}"))
         })?;
-        let is_openshift =
-            catalog(&cluster).await?.kinds().any(|one| one.resource.group == "security.openshift.io");
+        // Only the witness's pod has to be adapted to it.
+        let is_openshift = is_witness
+            && catalog(&cluster).await?.kinds().any(|one| one.resource.group == "security.openshift.io");
         let mut site =
             Self { cluster, name, is_witness, is_openshift, deployment: None, service: None, secret: None };
         site.deployment = read(&site.cluster, &site.deployment_name()).await?;

@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::args::ClusterArgs;
+use crate::args::{ClusterArgs, DAEMON_ACCOUNT, MEMBER_SECRET};
 use crate::cluster::{connect, contexts};
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
@@ -39,13 +39,13 @@ pub struct DashboardArgs {
     #[command(flatten)]
     pub fleet: FleetChoice,
     /// Secret with a member's certificates, as for `flagship check`
-    #[arg(long, value_name = "NAME", default_value = "flagship-tls")]
+    #[arg(long, value_name = "NAME", default_value = MEMBER_SECRET)]
     pub secret: String,
     /// The daemon's ServiceAccount; certificates are read from its namespace
     #[arg(
         long,
         value_name = "NAMESPACE:NAME",
-        default_value = "kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager"
+        default_value = DAEMON_ACCOUNT
     )]
     pub service_account: String,
 }

@@ -6,15 +6,14 @@ use flagship_k8s_api::short_hash;
 use flagship_payload::{GroupKind, Manifest, PodReason, Readiness, assess};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::ListParams;
-use kube::core::Selector;
 use kube::{Api, ResourceExt as _};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::poll::Object;
 use crate::cluster::Cluster;
+use crate::install::objects::selector;
 use crate::liveness::Renewal;
 use crate::manifests;
 use crate::workloads::{self, Live, Workloads};
@@ -149,8 +148,7 @@ async fn workload(cluster: &Cluster, Live { kind, ready, desired, object }: Live
 }
 
 async fn unready_pods(cluster: &Cluster, namespace: &str, live: &Value) -> Result<Vec<UnreadyPod>, String> {
-    let selector = serde_json::from_value::<LabelSelector>(live["spec"]["selector"].clone()).ok();
-    let selector = selector.and_then(|selector| Selector::try_from(selector).ok());
+    let selector = selector(&live["spec"]["selector"]);
     let Some(selector) = selector.filter(|selector| !selector.selects_all()) else { return Ok(Vec::new()) };
     let params = ListParams::default().labels_from(&selector).limit(MAX_LISTED);
     let api = Api::<Pod>::namespaced(cluster.client.clone(), namespace);

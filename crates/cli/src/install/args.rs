@@ -158,6 +158,28 @@ pub struct Contexts {
     pub login_timeout: Option<Duration>,
 }
 
+/// How to log in, for a command that names its contexts in flags of its own.
+#[derive(Debug, Args)]
+pub struct Login {
+    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config]
+    #[arg(long, value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    /// How long the login program of a context may take [default: 30s]
+    #[arg(long, env = "FLAGSHIP_LOGIN_TIMEOUT", value_name = "DURATION", value_parser = flagship_types::parse_duration)]
+    pub login_timeout: Option<Duration>,
+}
+
+impl Login {
+    /// Without any context.
+    pub(crate) fn clusters(&self) -> ClusterArgs {
+        ClusterArgs {
+            kubeconfig: self.kubeconfig.clone(),
+            login_timeout: self.login_timeout,
+            ..ClusterArgs::default()
+        }
+    }
+}
+
 impl Contexts {
     pub(crate) fn clusters(&self) -> ClusterArgs {
         let (kubeconfig, contexts) = (self.kubeconfig.clone(), self.contexts.clone());

@@ -124,7 +124,7 @@ pub(crate) async fn reach_one(flags: &ClusterArgs, context: &str) -> Result<Clus
     }
 }
 
-fn in_context(context: &str) -> impl Fn(ClusterError) -> Stop {
+pub(crate) fn in_context(context: &str) -> impl Fn(ClusterError) -> Stop {
     move |error| Stop::new(Exit::Unreachable, printable(&format!("{context}: {error}")))
 }
 

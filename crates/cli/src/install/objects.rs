@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
-use kube::core::{ApiResource, GroupVersionKind};
+use kube::core::{ApiResource, GroupVersionKind, Selector};
 use serde_json::Value;
 
 use crate::cluster::{Cluster, ClusterError};
@@ -124,6 +125,11 @@ pub(crate) async fn existing(
         }
     }
     Ok(existing)
+}
+
+/// A label selector in an object; `None` if it is missing or invalid.
+pub(crate) fn selector(field: &Value) -> Option<Selector> {
+    serde_json::from_value::<LabelSelector>(field.clone()).ok()?.try_into().ok()
 }
 
 /// The items of a list in an object; none if it is missing.

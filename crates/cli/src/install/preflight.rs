@@ -164,7 +164,7 @@ async fn load_balancer(cluster: &Cluster) -> Result<Finding, ClusterError> {
     if services.iter().any(|(name, _)| *name == ours) {
         services.retain(|(name, _)| *name == ours);
     }
-    if let Some((name, address)) = services.iter().find_map(|(name, it)| Some((name, address(it)?))) {
+    if let Some((name, address)) = services.iter().find_map(|(name, it)| Some((name, address(&it.data)?))) {
         return Ok(Finding::ok(
             Topic::Links,
             format!("a load balancer assigned the address {address} to {name}"),

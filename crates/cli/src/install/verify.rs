@@ -74,7 +74,7 @@ async fn exposure(cluster: &Cluster) -> Result<Finding, ClusterError> {
     };
     let spec = &service.data["spec"];
     let has = |what: String| Finding::ok(Topic::Links, format!("the Service has {what}"));
-    Ok(match (spec["type"].as_str(), address(&service)) {
+    Ok(match (spec["type"].as_str(), address(&service.data)) {
         (Some("LoadBalancer"), Some(address)) => has(format!("the address {address}")),
         (Some("LoadBalancer"), None) => Finding::fail(
             Topic::Links,
@@ -91,7 +91,7 @@ async fn exposure(cluster: &Cluster) -> Result<Finding, ClusterError> {
 }
 
 /// The IP address or host name that a load balancer gave a Service.
-pub(super) fn address(service: &DynamicObject) -> Option<&str> {
-    let given = &service.data["status"]["loadBalancer"]["ingress"][0];
+pub(crate) fn address(service: &Value) -> Option<&str> {
+    let given = &service["status"]["loadBalancer"]["ingress"][0];
     given["ip"].as_str().or(given["hostname"].as_str())
 }

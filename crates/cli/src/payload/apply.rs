@@ -5,15 +5,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use flagship_k8s_api::MULTICLUSTER_LABEL;
-use flagship_payload::{Change, ObjectId, dependencies, parse};
+use flagship_payload::{Change, ObjectId, dependencies};
+use json_patch::merge;
 use serde_json::{Value, json};
 
-use super::args::{ApplyArgs, InputArgs};
+use super::args::ApplyArgs;
 use super::text::text;
 use super::{diff, files};
-use crate::application::member::{
-    LEFT_OUT_ANNOTATION, Member, State, UNRELEASED_ANNOTATION, merge, unlisted,
-};
+use crate::application::member::{LEFT_OUT_ANNOTATION, Member, State, UNRELEASED_ANNOTATION, unlisted};
 use crate::application::objects::{catalog, id_of, ids_in_annotation, ids_to_annotation, listed, locate};
 use crate::application::permissions;
 use crate::application::release::{Release, remove_unused};
@@ -66,16 +65,7 @@ pub(super) async fn run(args: &ApplyArgs) -> Result<Exit, Stop> {
 }
 
 fn read_files(args: &ApplyArgs) -> Result<Vec<Value>, Stop> {
-    if args.rollback {
-        return Ok(Vec::new());
-    }
-    let input = InputArgs {
-        files: args.files.clone(),
-        recursive: args.recursive,
-        name: None,
-        allow_cross_namespace: false,
-    };
-    let manifests = parse(&files::read(&input)?).map_err(|error| Stop::failure(error.to_string()))?;
+    let manifests = files::manifests(&args.files, args.recursive)?;
     if let Some(member) = manifests.iter().find(|manifest| manifest.kind == "MultiCluster") {
         return Err(Stop::new(
             Exit::Usage,
@@ -127,7 +117,7 @@ impl<'a> Rollout<'a> {
         for manifest in manifests {
             let id = id_of(&manifest, namespace);
             let is_own_namespace = id.kind == "Namespace" && id.name == *namespace && old.get(&id).is_none();
-            if let Some(source) = old.source_of(&id, namespace) {
+            if let Some(source) = old.source_of(&id) {
                 return Err(Stop::failure(printable(&format!(
                     "{id} is stored in {source}, which this command leaves alone: edit it there"
                 ))));
@@ -363,14 +353,7 @@ impl Update {
         if !has_new_kind || !managers.into_iter().any(wrote_callsign) {
             return Ok(Vec::new());
         }
-        let mut all = permissions::manifests(
-            &*catalog(&self.member.cluster).await?,
-            &self.member.owner,
-            fleet,
-            self.new.ids(),
-        )?;
-        all.retain(|one| one["roleRef"]["name"] != "edit");
-        Ok(all)
+        permissions::role(&*catalog(&self.member.cluster).await?, &self.member.owner, fleet, self.new.ids())
     }
 
     /// One write switches the payload and records what is unreleased.
@@ -425,8 +408,7 @@ impl Update {
         let (payload, secret) = self.new.exported(owner, fleet)?;
         let file = format!("{}.{}", owner.namespace, owner.name);
         let ids = self.old.ids().chain(self.new.ids());
-        let mut role = permissions::manifests(&*catalog(cluster).await?, owner, fleet, ids)?;
-        role.retain(|one| one["roleRef"]["name"] != "edit");
+        let role = permissions::role(&*catalog(cluster).await?, owner, fleet, ids)?;
         writer.export(dir, name, &format!("{file}.rbac"), &role)?;
         let mut member = self.state.manifest(&payload);
         merge(&mut member["metadata"], &json!({"annotations": {UNRELEASED_ANNOTATION: unreleased}}));

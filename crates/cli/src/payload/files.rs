@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use flagship_payload::SourceText;
+use flagship_payload::{Manifest, SourceText, parse};
 
 use super::args::InputArgs;
 use crate::exit::{Exit, Stop};
@@ -12,17 +12,29 @@ use crate::exit::{Exit, Stop};
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// All texts, in the order in which they were given; those of a folder by name.
-pub(crate) fn read(args: &InputArgs) -> Result<Vec<SourceText>, Stop> {
+pub(super) fn read(args: &InputArgs) -> Result<Vec<SourceText>, Stop> {
+    texts(&args.files, args.recursive)
+}
+
+/// The manifests in those texts; none if no file is given.
+pub(crate) fn manifests(files: &[PathBuf], recursive: bool) -> Result<Vec<Manifest>, Stop> {
+    if files.is_empty() {
+        return Ok(Vec::new());
+    }
+    parse(&texts(files, recursive)?).map_err(|error| Stop::failure(error.to_string()))
+}
+
+fn texts(files: &[PathBuf], recursive: bool) -> Result<Vec<SourceText>, Stop> {
     let mut texts = Vec::new();
-    for path in &args.files {
+    for path in files {
         if path.as_os_str() == "-" {
             let bytes = read_bounded(std::io::stdin().lock())
                 .map_err(|error| Stop::new(Exit::Usage, format!("cannot read standard input: {error}")))?;
             texts.push(text("standard input".into(), bytes)?);
         } else if path.is_dir() {
-            let files = within(path, args.recursive)?;
+            let files = within(path, recursive)?;
             if files.is_empty() {
-                let deeper = if args.recursive { "" } else { ", or add -R to search subdirectories" };
+                let deeper = if recursive { "" } else { ", or add -R to search subdirectories" };
                 let message = format!(
                     "{} contains no *.yaml, *.yml or *.json files: pass the files by name{deeper}",
                     path.display()

@@ -90,9 +90,7 @@ async fn resumed(roots: &Roots, from: &Site, state: &State) -> Result<(Release, 
     let release = Release::read(&from.member.cluster, &from.member.owner, &state.object.spec).await?;
     let left_out = ids_in_annotation(&state.json, LEFT_OUT_ANNOTATION);
     let is_new = |id: &&ObjectId| {
-        release.get(id).is_none()
-            && !left_out.contains(id)
-            && release.source_of(id, &roots.namespace).is_none()
+        release.get(id).is_none() && !left_out.contains(id) && release.source_of(id).is_none()
     };
     let new = listed(roots.objects.iter().map(|(id, _)| id).filter(is_new));
     if !new.is_empty() {

@@ -1,13 +1,12 @@
 //! The flags of `flagship protect` and `flagship unprotect`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use flagship_types::{Callsign, MemberName};
 
 use crate::args::ClusterArgs;
-use crate::install::args::namespace;
+use crate::install::args::{Login, namespace};
 use crate::operator::args::FleetChoice;
 use crate::writer::WriterArgs;
 
@@ -48,12 +47,9 @@ pub struct ProtectArgs {
     /// Confirm that Helm, Flux or Argo CD no longer manages the objects, and remove its marks from them
     #[arg(long)]
     pub take_over: bool,
-    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    pub kubeconfig: Option<PathBuf>,
-    /// How long the login program of a context may take [default: 30s]
-    #[arg(long, env = "FLAGSHIP_LOGIN_TIMEOUT", value_name = "DURATION", value_parser = flagship_types::parse_duration)]
-    pub login_timeout: Option<Duration>,
+    /// How to log in.
+    #[command(flatten)]
+    pub login: Login,
     /// How changes are made.
     #[command(flatten)]
     pub writer: WriterArgs,
@@ -61,12 +57,8 @@ pub struct ProtectArgs {
 
 impl ProtectArgs {
     pub(super) fn clusters(&self) -> ClusterArgs {
-        ClusterArgs {
-            kubeconfig: self.kubeconfig.clone(),
-            contexts: std::iter::once(&self.from).chain(&self.to).cloned().collect(),
-            login_timeout: self.login_timeout,
-            ..ClusterArgs::default()
-        }
+        let contexts = std::iter::once(&self.from).chain(&self.to).cloned().collect();
+        ClusterArgs { contexts, ..self.login.clusters() }
     }
 }
 

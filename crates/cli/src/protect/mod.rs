@@ -18,20 +18,21 @@ use std::time::Duration;
 use flagship_k8s_api::ConditionType;
 use flagship_payload::Owner;
 use flagship_types::MemberName;
+use json_patch::merge;
 use serde_json::{Value, json};
 
 use crate::application::member::{
-    ADOPTING_ANNOTATION, LEFT_OUT_ANNOTATION, Member, UNRELEASED_ANNOTATION, merge, unlisted,
+    ADOPTING_ANNOTATION, LEFT_OUT_ANNOTATION, Member, UNRELEASED_ANNOTATION, unlisted,
 };
 use crate::application::objects::{catalog, ids_to_annotation, listed};
 use crate::application::permissions;
 use crate::application::release::Release;
-use crate::cluster::Cluster;
 use crate::connect::settings::WITNESS;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
-use crate::install::objects::{Named, items, multiclusters};
+use crate::install::objects::multiclusters;
 use crate::install::reach_one;
+use crate::install::render::payload_binding;
 use crate::writer::{WriterArgs, say};
 use application::Application;
 use args::ProtectArgs;
@@ -64,11 +65,14 @@ impl<'a> Protection<'a> {
     /// Changes nothing.
     async fn plan(args: &'a ProtectArgs) -> Result<Self, Stop> {
         let from = reach_one(&args.clusters(), &args.from).await?;
-        let roots = Roots::of(args, &*catalog(&from).await?, from.namespace.as_deref().unwrap_or_default())?;
+        let kinds = catalog(&from).await?;
+        let roots = Roots::of(args, &kinds, from.namespace.as_deref().unwrap_or_default())?;
         let owner = Owner { namespace: roots.namespace.clone(), name: roots.name.clone() };
-        let mut sites = vec![Site::read(from, &owner, &args.writer).await?];
+        let mut sites = vec![Site::read(from, kinds, &owner, &args.writer).await?];
         for context in &args.to {
-            let site = Site::read(reach_one(&args.clusters(), context).await?, &owner, &args.writer).await?;
+            let cluster = reach_one(&args.clusters(), context).await?;
+            let kinds = catalog(&cluster).await?;
+            let site = Site::read(cluster, kinds, &owner, &args.writer).await?;
             if sites.iter().any(|other| other.member.name == site.member.name) {
                 return Err(Stop::new(
                     Exit::Usage,
@@ -131,8 +135,8 @@ impl<'a> Protection<'a> {
         at.checked_sub(1).map_or(&[], |standby| &self.application.copies[standby])
     }
 
-    fn permissions(&self, site: &Site) -> Result<Vec<Value>, Stop> {
-        permissions::manifests(&site.catalog, &site.member.owner, &self.fleet, self.application.release.ids())
+    fn role(&self, site: &Site) -> Result<Vec<Value>, Stop> {
+        permissions::role(&site.catalog, &site.member.owner, &self.fleet, self.application.release.ids())
     }
 
     async fn apply(&self) -> Result<(), Stop> {
@@ -143,12 +147,16 @@ impl<'a> Protection<'a> {
             let Member { cluster, owner, .. } = &site.member;
             for copy in self.copies(at) {
                 writer.create(cluster, copy).await?;
-                add_pull_secrets(writer, cluster, copy).await?;
+                if copy["kind"] == "ServiceAccount" {
+                    // Kubernetes creates the default one itself, without them.
+                    writer.append(cluster, copy, "imagePullSecrets", "has the same pull secrets now").await?;
+                }
             }
             if self.copies(at).iter().any(|copy| copy["kind"] == "Namespace") {
                 site.try_payload(release, false).await?;
             }
-            permissions::grant(writer, cluster, &self.permissions(site)?).await?;
+            writer.create(cluster, &payload_binding(&owner.namespace)?).await?;
+            permissions::grant(writer, cluster, &self.role(site)?).await?;
             payloads.push((at, release.store(writer, cluster, owner, &self.fleet).await?));
         }
         for (at, payload) in payloads.iter().rev() {
@@ -215,15 +223,13 @@ impl<'a> Protection<'a> {
             if is_adopted && site.state.as_ref().is_none_or(|state| state.has(ADOPTING_ANNOTATION)) {
                 merge(&mut member, &Self::finished());
             }
-            let (binding, role): (Vec<_>, Vec<_>) =
-                self.permissions(site)?.into_iter().partition(|one| one["roleRef"]["name"] == "edit");
             let file = |what: &str| format!("{}.{}{what}", owner.namespace, owner.name);
             // All applications of a namespace share this file.
             self.args.writer.export(
                 dir,
                 name,
                 &owner.namespace,
-                &Vec::from_iter(binding.iter().map(never_pruned)),
+                &[never_pruned(&payload_binding(&owner.namespace)?)],
             )?;
             self.args.writer.export(
                 dir,
@@ -231,7 +237,7 @@ impl<'a> Protection<'a> {
                 &file(".shared"),
                 &Vec::from_iter(self.copies(at).iter().map(never_pruned)),
             )?;
-            self.args.writer.export(dir, name, &file(".rbac"), &role)?;
+            self.args.writer.export(dir, name, &file(".rbac"), &self.role(site)?)?;
             self.args.writer.export(
                 dir,
                 name,
@@ -247,22 +253,6 @@ impl<'a> Protection<'a> {
             }
         })
     }
-}
-
-/// Kubernetes creates the default ServiceAccount itself, without them.
-async fn add_pull_secrets(writer: &WriterArgs, cluster: &Cluster, account: &Value) -> Result<(), Stop> {
-    let name = Named::of_manifest(account);
-    let add = |live: &Value| {
-        let has = || items(&live["imagePullSecrets"]);
-        let missing: Vec<_> =
-            items(&account["imagePullSecrets"]).filter(|one| has().all(|other| other != *one)).collect();
-        Ok((!missing.is_empty())
-            .then(|| json!({"imagePullSecrets": has().chain(missing).collect::<Vec<_>>()})))
-    };
-    if account["kind"] == "ServiceAccount" && writer.edit(cluster, &name, add).await?.is_some() {
-        writer.changed(&cluster.context, &format!("{name} has the same pull secrets now"))?;
-    }
-    Ok(())
 }
 
 /// Removing a Namespace or PVC from Git must not delete the data that it has by then.

@@ -1,13 +1,12 @@
 //! The objects that the command line names, and the application's name and namespace.
 
-use flagship_payload::{Catalog, Kind, ObjectId, parse};
+use flagship_payload::{Catalog, Kind, ObjectId};
 use flagship_types::Callsign;
 use serde_json::Value;
 
 use super::args::ProtectArgs;
 use crate::application::objects::{id_of, listed};
 use crate::exit::{Exit, Stop};
-use crate::payload::args::InputArgs;
 use crate::payload::files;
 use crate::style::printable;
 
@@ -39,7 +38,8 @@ pub(super) struct Roots {
 impl Roots {
     /// `usual`: the namespace of the context.
     pub(super) fn of(args: &ProtectArgs, catalog: &Catalog, usual: &str) -> Result<Self, Stop> {
-        let mut manifests = read_files(args)?;
+        let manifests = files::manifests(&args.files, args.recursive)?.into_iter();
+        let mut manifests: Vec<_> = manifests.map(|manifest| Value::Object(manifest.body)).collect();
         // `protect` creates the namespace itself.
         manifests.retain(|manifest| manifest["kind"] != "Namespace");
         let scoped = args.fleet.as_deref().and_then(|fleet| fleet.split_once('/'));
@@ -80,20 +80,6 @@ impl Roots {
 
 fn usage(message: &str) -> Stop {
     Stop::new(Exit::Usage, printable(message))
-}
-
-fn read_files(args: &ProtectArgs) -> Result<Vec<Value>, Stop> {
-    if args.files.is_empty() {
-        return Ok(Vec::new());
-    }
-    let input = InputArgs {
-        files: args.files.clone(),
-        recursive: args.recursive,
-        name: None,
-        allow_cross_namespace: false,
-    };
-    let manifests = parse(&files::read(&input)?).map_err(|error| Stop::failure(error.to_string()))?;
-    Ok(manifests.into_iter().map(|manifest| Value::Object(manifest.body)).collect())
 }
 
 /// `KIND[.GROUP]/NAME`, with the kind in any of kubectl's spellings.

@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::MULTICLUSTER_LABEL;
 use flagship_payload::{ObjectId, backends, dependencies, deployer, export, is_tool, pod_labels};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube::core::{Selector, SelectorExt as _};
+use kube::core::SelectorExt as _;
 use serde_json::{Value, json};
 
 use super::namespace::Objects;
 use crate::application::objects::{controller, listed, metadata};
-use crate::install::objects::items;
+use crate::install::objects::{items, selector};
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 /// The kinds whose pods and ReplicaSets stand for their owner.
@@ -306,10 +305,10 @@ fn scales(autoscaler: &Value, id: &ObjectId) -> bool {
 /// Whether a Service, route, autoscaler or policy is there for the target, which is a workload or a Service.
 fn refers_to((id, object): (&ObjectId, &Value), (target, body): (&ObjectId, &Value)) -> bool {
     let spec = &object["spec"];
-    let selects = |selector: &Value| {
-        let selector = serde_json::from_value::<LabelSelector>(selector.clone()).ok();
-        let selector = selector.and_then(|selector| Selector::try_from(selector).ok());
-        selector.zip(pod_labels(target, body)).is_some_and(|(selector, labels)| selector.matches(&labels))
+    let selects = |field: &Value| {
+        selector(field)
+            .zip(pod_labels(target, body))
+            .is_some_and(|(selector, labels)| selector.matches(&labels))
     };
     match id.kind.as_str() {
         "Service" if target.kind == "StatefulSet" && body["spec"]["serviceName"] == *id.name => true,

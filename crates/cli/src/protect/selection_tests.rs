@@ -6,7 +6,7 @@ fn object(api_version: &str, kind: &str, name: &str, rest: &Value) -> Value {
         json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": "shop"}});
     object["metadata"]["managedFields"] =
         json!([{"manager": "kubectl-create", "fieldsV1": {"f:imagePullSecrets": {}}}]);
-    crate::application::member::merge(&mut object, rest);
+    json_patch::merge(&mut object, rest);
     object
 }
 
@@ -167,9 +167,7 @@ fn a_deployment_tool_has_to_let_go_first() {
         ),
     ] {
         let mut managed = namespace();
-        managed
-            .iter_mut()
-            .for_each(|object| crate::application::member::merge(&mut object["metadata"], &marks));
+        managed.iter_mut().for_each(|object| json_patch::merge(&mut object["metadata"], &marks));
         let errors = select(&managed, false).0.errors;
         assert!(errors.len() == 1 && errors[0].starts_with(tool), "{errors:?}");
 

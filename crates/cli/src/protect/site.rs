@@ -7,7 +7,6 @@ use flagship_types::Term;
 
 use super::namespace::Namespace;
 use crate::application::member::{Member, State};
-use crate::application::objects::{catalog, engine};
 use crate::application::release::Release;
 use crate::cluster::Cluster;
 use crate::connect::settings::{cluster_name, witness_address};
@@ -27,7 +26,12 @@ pub(super) struct Site {
 }
 
 impl Site {
-    pub(super) async fn read(cluster: Cluster, owner: &Owner, writer: &WriterArgs) -> Result<Self, Stop> {
+    pub(super) async fn read(
+        cluster: Cluster,
+        catalog: Arc<Catalog>,
+        owner: &Owner,
+        writer: &WriterArgs,
+    ) -> Result<Self, Stop> {
         let context = cluster.context.clone();
         let daemon = read(&cluster, &deployment()).await?.unwrap_or_default();
         let name = cluster_name(&daemon).ok_or_else(|| {
@@ -35,7 +39,6 @@ impl Site {
                 "{context} has no Flagship daemon with a cluster identity: run flagship connect first"
             ))
         })?;
-        let catalog = catalog(&cluster).await?;
         let member = Member { cluster, name: name.to_string(), owner: owner.clone() };
         let state = member.read().await?;
         if let Some(state) = &state {
@@ -70,7 +73,7 @@ impl Site {
 
     /// The daemon's own dry run of the payload. Without the namespace, only the kinds can be checked.
     pub(super) async fn try_payload(&self, release: &Release, adopts: bool) -> Result<(), Stop> {
-        let (context, engine) = (self.member.context(), engine(&self.member.cluster));
+        let (context, engine) = (self.member.context(), self.member.cluster.engine());
         let in_context = |stop: Stop| {
             Stop::new(stop.exit, format!("{context} cannot run the application:\n{}", stop.message))
         };

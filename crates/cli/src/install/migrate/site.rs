@@ -1,10 +1,9 @@
 //! One cluster as a migration finds it: its MultiClusters, and what is there of their payloads. Only reads.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use flagship_k8s_api::{FINALIZER, MULTICLUSTER_LABEL};
-use flagship_payload::{CALL_TIMEOUT, GroupKind, SourceText, parse};
+use flagship_payload::{GroupKind, SourceText, parse};
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 
@@ -115,7 +114,7 @@ impl Member {
     async fn read_payload(&mut self, cluster: &Cluster, text: &str) -> Result<(), ClusterError> {
         let manifests = parse(&[SourceText { origin: "spec.payload".into(), text: text.into() }]);
         self.unreadable = manifests.as_ref().err().map(ToString::to_string);
-        let payloads = flagship_payload::Cluster::new(cluster.client.clone(), CALL_TIMEOUT, Arc::new(()));
+        let payloads = cluster.engine();
         let catalog = payloads.catalog().await.map_err(|error| ClusterError {
             what: error.to_string(),
             next: format!("test API discovery: {} api-resources", cluster.kubectl),
