@@ -31,7 +31,7 @@ pub struct RunArgs {
     /// Has no effect; accepted for compatibility with existing manifests
     #[arg(long, env = "FLAGSHIP_LEADER_ELECT", num_args = 0..=1, default_missing_value = "true", default_value_t = false, require_equals = true, value_name = "BOOL")]
     pub leader_elect: bool,
-    /// What to do on SIGTERM while this cluster leads. Quorum mode always uses `handover`, unless another replica takes over
+    /// What to do on SIGTERM while this cluster is the leader. Quorum mode always uses `handover`, unless another replica takes over
     #[arg(long, env = "FLAGSHIP_ON_SHUTDOWN", value_parser = on_shutdown(), default_value = "hold")]
     pub on_shutdown: OnShutdown,
     /// What it shares with other processes.
@@ -57,7 +57,7 @@ pub struct ProcessArgs {
     /// Log format
     #[arg(long, env = "FLAGSHIP_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
-    /// Log level, or filter directives such as info,flagship_node=debug
+    /// Log level, or per-module levels such as info,flagship_node=debug
     #[arg(long, env = "FLAGSHIP_LOG_LEVEL", value_name = "LEVEL", default_value = "info")]
     pub log_level: String,
 }
@@ -66,7 +66,8 @@ pub struct ProcessArgs {
 fn on_shutdown() -> impl TypedValueParser<Value = OnShutdown> {
     let hold = PossibleValue::new("hold")
         .help("Tell the other members to expect a short restart, and keep the payload running");
-    let handover = PossibleValue::new("handover").help("Move the lead to another cluster before exiting");
+    let handover =
+        PossibleValue::new("handover").help("Hand leadership over to another cluster before exiting");
     PossibleValuesParser::new([hold, handover]).map(|word| match word.as_str() {
         "handover" => OnShutdown::Handover,
         _ => OnShutdown::Hold,

@@ -38,7 +38,7 @@ pub(crate) fn of_run() -> [Arg; 3] {
     [
         name(
             "This cluster's name, as in its certificate. It is the member name in every fleet whose \
-             callsign starts with ./",
+             spec.callsign (the fleet's name) starts with ./",
         ),
         Arg::new(ADDRESS)
             .long(ADDRESS)

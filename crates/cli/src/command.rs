@@ -44,9 +44,9 @@ pub enum Command {
     Explain(ExplainArgs),
     /// Show a fleet's recent events, including each change of leader with its cause and duration
     History(HistoryArgs),
-    /// Move the lead to another member: stop the payload on the current leader, then start it on the new one
+    /// Move leadership to another member: stop the payload on the current leader, then start it on the new one
     Switchover(SwitchoverArgs),
-    /// Rehearse a failover: move the lead, measure how long the payload takes to become ready, and move it back
+    /// Rehearse a failover: move the payload to a standby, measure how long it takes to become ready, and move it back
     Drill(DrillArgs),
     /// Pause automatic failover and failback for a whole fleet; the pause survives restarts
     Pause(PauseArgs),
@@ -131,15 +131,15 @@ enum Syntax {
     /// Make a running application fail over to other clusters, without restarting a pod
     #[command(display_order = 0)]
     Protect(Box<ProtectArgs>),
-    /// End an application's protection: it keeps running where it runs, and nowhere else
+    /// Turn off failover for an application; it keeps running in its current cluster only
     #[command(display_order = 0)]
     Unprotect(Box<UnprotectArgs>),
     /// Recover a fleet from lost members, or generate a Flux repository
     #[command(subcommand)]
     Fleet(FleetSyntax),
-    /// Move the lead of every fleet away from a cluster, and keep it away until `flagship undrain`
+    /// Move every fleet's payload out of a cluster, and keep it out until `flagship undrain`
     Drain(DrainArgs),
-    /// Let the members in a drained cluster lead again
+    /// Let the members in a drained cluster become leaders again
     Undrain(DrainedCluster),
     /// Serve a live, read-only web page of all applications and clusters on localhost
     Dashboard(DashboardArgs),
@@ -147,7 +147,7 @@ enum Syntax {
 
 #[derive(Subcommand)]
 enum FleetSyntax {
-    /// Allow a member that lost its voting record to vote again
+    /// Allow a member that lost its saved election state to vote again
     Admit(FleetArgs),
     /// Declare a member permanently gone, so that the fleet stops waiting for it
     Forget(FleetArgs),

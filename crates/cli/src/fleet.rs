@@ -123,7 +123,8 @@ fn choose(args: &FleetArgs, mut targets: Vec<Target>, forget: bool) -> Result<Ve
                 true => Err(Stop::new(
                     Exit::NotFound,
                     format!(
-                        "only {member} itself was found: pass the contexts of the remaining members with --context"
+                        "cannot forget {member}: the other members must be told, but only {member} itself \
+                         was found. Pass the contexts of the remaining members with --context"
                     ),
                 )),
             }

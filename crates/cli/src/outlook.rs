@@ -57,7 +57,7 @@ pub(crate) fn outlook<'a>(
     if let Some(stale) = fleet.members.iter().find_map(|one| one.stale.as_ref()) {
         return bleak(
             format!("cannot tell which member would take over: {stale}"),
-            "retry, and if the status stays stale, check that daemon's log",
+            "retry, and if the status stays stale, check the log of that member's daemon",
         );
     }
     if let Some(serving) = conditions::get(&word.conditions, ConditionType::Serving)
@@ -90,8 +90,9 @@ pub(crate) fn outlook<'a>(
         fit.retain(|name| found(name).is_some_and(|(spec, _)| fences(spec)));
         if fit.is_empty() {
             let verdict = format!(
-                "no member would take over: {leader} would be unable to stop its payload. A standby then \
-                 needs a beforePromote hook that fences {leader}, and none is known to have one"
+                "no member would take over: {leader} would be unable to stop its payload. A standby may \
+                 then take over only if it has a beforePromote hook that fences (shuts off) {leader}, and \
+                 no standby is known to have one"
             );
             return bleak(verdict, &anchor("LeaderCannotStop"));
         }

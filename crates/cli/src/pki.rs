@@ -120,8 +120,9 @@ fn add_cluster(PkiClusterArgs { names, out, issue }: &PkiClusterArgs) -> Result<
     Ok(Exit::Success)
 }
 
-const CLUSTER_STEPS: &str = "Check the contexts: they are guessed from the names. Start each daemon and witness with \
-     --cluster-name NAME; outside a pod, also pass its directory as --tls-dir.\n";
+const CLUSTER_STEPS: &str = "Check the contexts in these commands: they are guessed from the cluster \
+     names. Start each daemon and witness with --cluster-name NAME; outside a pod, also pass its directory \
+     as --tls-dir.\n";
 
 /// A certificate of the wrong fleet would be made without a word, and be refused by every peer.
 fn belongs_to(args: &PkiAddArgs) -> Result<(), Stop> {
@@ -171,9 +172,9 @@ fn next_steps(written: &Written, dir: &Path, secret: &SecretSettings, made: Opti
     let dir = dir.display();
     let _ = writeln!(
         out,
-        "Check the contexts: they are guessed from the names. The Secret is named {}, in namespace {}; \
-         each further fleet on the same daemon needs a different --secret-name. For a witness or daemon \
-         outside a pod, pass its directory as --tls-dir instead.",
+        "Check the contexts in these commands: they are guessed from the member names. The Secret is named \
+         {}, in namespace {}; each further fleet on the same daemon needs a different --secret-name. For a \
+         witness or daemon outside a pod, pass its directory as --tls-dir instead.",
         secret.name, secret.namespace
     );
     if let Some(fleet) = made {

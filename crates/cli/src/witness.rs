@@ -41,7 +41,7 @@ pub struct WitnessArgs {
     /// The witness's member name, needed if its certificates have several for the fleet. With several fleets, use CALLSIGN=NAME [default: the name in the certificate]
     #[arg(long = "name", env = "FLAGSHIP_NAME", value_name = "[CALLSIGN=]NAME", value_delimiter = ' ')]
     pub names: Vec<OfFleet<MemberName>>,
-    /// Allow a witness that lost its voting record to vote again. NUMBER is printed in its log, and covers only this loss
+    /// Allow a witness that lost its saved election state to vote again. NUMBER is printed in its log, and is valid for this one loss
     #[arg(long = "admit", env = "FLAGSHIP_ADMIT", value_name = "[CALLSIGN=]NUMBER", value_delimiter = ' ')]
     pub admit: Vec<OfFleet<u64>>,
     /// Address to listen on for members of all fleets
@@ -162,8 +162,8 @@ impl WitnessArgs {
             if fleet.seeds.len() > MAX_SEEDS {
                 let callsign = &fleet.callsign;
                 return Err(usage(format!(
-                    "--fleet: more than {MAX_SEEDS} addresses for fleet {callsign}; list only a few, the \
-                     other members are discovered"
+                    "--fleet: more than {MAX_SEEDS} addresses for fleet {callsign}; list only a few, \
+                     because the witness discovers the other members itself"
                 )));
             }
         }

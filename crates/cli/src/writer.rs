@@ -119,7 +119,9 @@ impl WriterArgs {
             patch["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
             let patch = Patch::Merge(&patch);
             let patched = request(cluster, &what, &[409], || api.patch(&name.name, &params, &patch)).await?;
-            Ok(patched.map(|object| Some(json!(object))).ok_or_else(|| "it keeps changing".to_owned()))
+            Ok(patched
+                .map(|object| Some(json!(object)))
+                .ok_or_else(|| "another client keeps modifying it, so the update conflicts".to_owned()))
         };
         self.poll(&cluster.context, &format!("the update of {name}"), attempt).await
     }
@@ -219,7 +221,8 @@ impl WriterArgs {
                     .map_err(|error| Stop::failure(format!("cannot write {}: {error}", file.display())))?;
             }
             let note = if is_secret {
-                ", with Secrets: Git ignores it, so encrypt it or apply it with kubectl"
+                ", with Secrets: Git ignores it (see .gitignore), so encrypt it before committing, or \
+                 apply it with kubectl"
             } else {
                 ""
             };

@@ -129,7 +129,10 @@ impl Member {
 
     pub(crate) async fn state(&self) -> Result<State, Stop> {
         let gone = || {
-            Stop::new(Exit::NotFound, format!("{}: {} was deleted meanwhile", self.context(), self.named()))
+            Stop::new(
+                Exit::NotFound,
+                format!("{}: {} was deleted while this command was running", self.context(), self.named()),
+            )
         };
         self.read().await?.ok_or_else(gone)
     }
@@ -174,7 +177,7 @@ impl Member {
                 state.status.leader.as_ref().filter(|leader| **leader != self.name && has_led)
             {
                 return Err(Stop::failure(format!(
-                    "{}: {leader} became the leader meanwhile",
+                    "{}: stopped waiting for the payload here, because {leader} became the leader meanwhile",
                     self.context()
                 )));
             }
@@ -191,7 +194,7 @@ impl Member {
                     Ok(Ok(()))
                 }
                 Readiness::Ready => Ok(Err(format!(
-                    "it is ready, and has to stay so for {}",
+                    "the payload is ready; checking that it stays ready for {}",
                     flagship_types::format_duration(stable)
                 ))),
                 Readiness::Failed(why) => self.unless_final(&mut failing_since, why),
@@ -216,7 +219,8 @@ impl Member {
         {
             // The daemon's own advice is for voters that are lost, and not for those that are starting.
             return Ok(Readiness::InProgress(format!(
-                "a new fleet needs all its voters once, and has no link to {silent} yet"
+                "a new fleet needs all its voters to elect its first leader, and this member is not \
+                 connected to {silent} yet"
             )));
         }
         if state.holds(ConditionType::PayloadApplied).is_none() {

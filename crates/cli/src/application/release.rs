@@ -118,8 +118,9 @@ impl Release {
             let text = yaml(objects.map(|(_, object)| object))?;
             if text.len() > MAX_BYTES {
                 return Err(Stop::failure(format!(
-                    "the manifests have {} KiB, and this command stores at most 1,024: split the application, or keep large \
-                     objects in spec.payloadFrom as in docs/payload.md",
+                    "the manifests total {} KiB, but this command stores at most 1,024 KiB: split the \
+                     application, or put large objects in ConfigMaps or Secrets listed in spec.payloadFrom \
+                     (docs/payload.md)",
                     text.len() >> 10
                 )));
             }

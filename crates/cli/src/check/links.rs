@@ -84,7 +84,11 @@ pub(crate) fn by_status(objects: &[Located]) -> Vec<Finding> {
 fn forgotten_and_alive(from: &Located, to: &Located) -> Finding {
     Finding::fail(
         Topic::Links,
-        format!("{} was told to forget {}, but that member's daemon is still running", from.name, to.name),
+        format!(
+            "{} was told to forget {} as permanently gone, but the forgotten member's daemon is still \
+             running",
+            from.name, to.name
+        ),
         format!(
             "{} rejoins automatically once the two can connect; they retry every few seconds. If it does \
              not rejoin: {}. To remove {} permanently, delete its MultiCluster, which stops any payload \
@@ -102,8 +106,8 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     let status = from.object.status.as_ref()?;
     let counts = status.member_counts.as_ref().filter(|_| unlisted > 0)?;
     let message = format!(
-        "{} knows {} members, {} of them alive; its status lists only {}, which leaves out {unlisted} of \
-         the MultiClusters found",
+        "{} knows {} members, {} of them alive. Its status can list only {}, so its connection to \
+         {unlisted} of the members could not be checked individually",
         from.name,
         counts.all(),
         counts.alive,
@@ -111,7 +115,7 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     );
     let hint = || {
         format!(
-            "see each member's own status: flagship status; see the view of {}: {}",
+            "find the affected members: flagship status; see the members that {} lists: {}",
             from.name,
             from.command("describe")
         )
@@ -122,12 +126,16 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     let all_else_well =
         i64::try_from(listed_unwell).is_ok_and(|listed| counts.alive.saturating_add(listed) >= counts.all());
     Some(match (never_heard, all_else_well) {
-        (true, _) => {
-            Finding::fail(Topic::Links, format!("{message}; it has never heard from some of those"), hint())
-        }
-        (false, false) => {
-            Finding::warn(Topic::Links, format!("{message}; it does not see all of those as Alive"), hint())
-        }
+        (true, _) => Finding::fail(
+            Topic::Links,
+            format!("{message}. It has never heard from some of the unlisted members"),
+            hint(),
+        ),
+        (false, false) => Finding::warn(
+            Topic::Links,
+            format!("{message}. At least one unlisted member is not Alive"),
+            hint(),
+        ),
         (false, true) => Finding::ok(Topic::Links, message),
     })
 }

@@ -186,7 +186,8 @@ async fn certificates_and_links(
     for (cluster, secrets) in clusters.iter().zip(secrets) {
         let Some(secrets) = secrets else {
             let message = format!(
-                "{}: the daemon mounts no Secret, so its certificates come from another source",
+                "{}: the daemon mounts no Secret, so its certificates come from another source, such as a \
+                 sidecar or CSI driver",
                 cluster.context
             );
             findings.push(Finding::ok(Topic::Certificates, message));

@@ -135,7 +135,7 @@ fn patch(object: &Located, spec: &Value) -> String {
 pub(super) fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> {
     let mut findings = match (&object.object.status, silence) {
         (None, _) => {
-            let message = format!("{}: no daemon has written a status", object.name);
+            let message = format!("{}: no daemon has written a status to its MultiCluster", object.name);
             vec![Finding::fail(Topic::Objects, message, start(&object.cluster))]
         }
         (Some(status), Some(silence)) => {
@@ -284,7 +284,10 @@ fn meeting(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
         findings.push(Finding::fail(
             Topic::Objects,
             message,
-            hint.map_or_else(|| by_hand.into(), |patch| format!("list one member in the others: {patch}")),
+            hint.map_or_else(
+                || by_hand.into(),
+                |patch| format!("add one member's address to the others' spec.fleet: {patch}"),
+            ),
         ));
     }
     let silent =
@@ -406,7 +409,10 @@ fn payloads(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
 fn staying(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     let payload = members.iter().find_map(|(object, _)| object.payload.as_ref().ok());
     let stays = payload.and_then(|payload| manifests::staying(payload)).map(|names| {
-        let message = format!("{callsign}: these stay in each cluster when the lead moves, and their data is not copied: {names}");
+        let message = format!(
+            "{callsign}: when the payload moves to another cluster, these are kept in the old one, and \
+             their data is not copied: {names}"
+        );
         Finding::ok(Topic::Objects, message)
     });
     let held = members.iter().flat_map(|(object, _)| {

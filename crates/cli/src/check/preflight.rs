@@ -41,7 +41,9 @@ pub(super) async fn check(clusters: &[&Cluster], objects: &[Located], daemon: &s
         if let Err(error) = result {
             findings.push(Finding::warn(
                 Topic::Failover,
-                about(&format!("the preflight checks did not finish: {error}")),
+                about(&format!(
+                    "the checks of whether the payload could start or stop there did not finish: {error}"
+                )),
                 "run the check again",
             ));
         }

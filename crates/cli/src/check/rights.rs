@@ -320,7 +320,10 @@ async fn ask(
                 return Finding::warn(
                     Topic::Rights,
                     message,
-                    format!("you need permission to create subjectaccessreviews: {error}"),
+                    format!(
+                        "this check needs your kubeconfig user to create subjectaccessreviews, which \
+                         failed: {error}"
+                    ),
                 );
             }
         }

@@ -37,7 +37,8 @@ fn fleet(callsign: &str, object: &Located, status: &MultiClusterStatus) -> Vec<F
         findings.push(Finding::warn(
             Topic::Voters,
             format!(
-                "{callsign}: the current fleet configuration has not been stored yet by {}",
+                "{callsign}: the current fleet configuration (election settings, voters and pause) has not \
+                 been stored yet by {}",
                 names(&unstored)
             ),
             "this normally takes a second; check that voter's log, and that its API server is reachable",
@@ -96,11 +97,14 @@ impl<'a> Voters<'a> {
         if !self.missing.is_empty() {
             let missing = names(&self.missing);
             return format!(
-                "start {missing}, or fix the network in between; see the view of {name}: {describe}"
+                "start {missing}, or fix the network between {missing} and {name}; see what {name} reports: \
+                 {describe}"
             );
         }
         if !self.suspect.is_empty() {
-            return "a Suspect member becomes Alive or Down within seconds: run the check again".into();
+            return "a Suspect member has missed heartbeats, and becomes Alive or Down within seconds: run \
+                 the check again"
+                .into();
         }
         format!(
             "some voters are missing from the status of {name}, which lists at most {} members. Either \

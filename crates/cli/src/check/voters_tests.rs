@@ -51,7 +51,8 @@ fn in_quorum_it_is_said_how_many_voters_may_be_lost() {
         });
         status.configuration_missing = vec!["newyork".into()];
     });
-    let said = "federation: the current fleet configuration has not been stored yet by newyork";
+    let said = "federation: the current fleet configuration (election settings, voters and pause) has not \
+         been stored yet by newyork";
     assert_eq!(worst(&unstored), [(Level::Warn, said)]);
     let mut availability = fleet();
     availability[1].object.status.as_mut().unwrap().configuration = None;

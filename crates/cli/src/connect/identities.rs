@@ -43,8 +43,8 @@ impl Identities {
             .cloned();
         if dir.is_none() && (issued.len() < sites.len() || args.witness_address.is_some()) {
             return Err(Stop::failure(format!(
-                "the key of the CA that issued the certificate of {} was not found, and a further certificate is needed: \
-                 name the directory with its ca.key with --pki-dir",
+                "cannot issue another certificate: the key of the CA that signed the certificate of {} was \
+                 not found on this machine. Pass the directory that contains its ca.key with --pki-dir",
                 first.name
             )));
         }
@@ -58,8 +58,12 @@ impl Identities {
         name: &MemberName,
         settings: &SecretSettings,
     ) -> Result<Value, Stop> {
-        let dir =
-            self.dir.as_deref().ok_or_else(|| Stop::failure("no CA was found: name it with --pki-dir"))?;
+        let dir = self.dir.as_deref().ok_or_else(|| {
+            Stop::failure(
+                "cannot issue a certificate: no CA was found. Pass the directory that contains ca.key with \
+                 --pki-dir",
+            )
+        })?;
         let stored = store::secret(&dir.join(name.as_str())).filter(|secret| is_usable(secret, dir));
         if stored.is_none() && !writer.dry_run {
             let authority = match ClusterAuthority::open(dir)? {
@@ -101,13 +105,15 @@ fn check(site: &Site, secret: &Value, all: &[(&Site, &Value)]) -> Result<(), Sto
         Some(holder) if holder.name == site.name => {}
         Some(holder) => {
             return Err(Stop::failure(format!(
-                "{context}: {name} holds the certificate of cluster {0}, not {1}: write {0}={context} to keep that name",
+                "{context}: {name} holds the certificate of cluster {0}, not {1}. To keep the name {0}, \
+                 pass this cluster as {0}={context}",
                 holder.name, site.name
             )));
         }
         None => {
             return Err(Stop::failure(format!(
-                "{context}: {name} exists but holds no cluster certificate: if nothing uses it, delete it and run this again"
+                "{context}: {name} exists but holds no cluster certificate: if nothing uses the Secret, \
+                 delete it and run this command again"
             )));
         }
     }
@@ -117,8 +123,8 @@ fn check(site: &Site, secret: &Value, all: &[(&Site, &Value)]) -> Result<(), Sto
     match all.iter().find(|(_, other)| !trusts(other)) {
         None => Ok(()),
         Some((other, _)) => Err(Stop::failure(format!(
-            "{} does not trust the CA of {}: they were connected separately. To give both the same CA, follow \
-             docs/operations.md#replace-the-authority",
+            "{} does not trust the CA of {}: they were set up separately, with different CAs. To give both \
+             the same CA, follow docs/operations.md#replace-the-authority",
             other.name, site.name
         ))),
     }

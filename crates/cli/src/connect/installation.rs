@@ -36,8 +36,8 @@ impl<'a> Installer<'a> {
         let live = site.deployment.as_ref().unwrap_or(&Value::Null);
         let image =
             args.image.as_deref().or(container(live)["image"].as_str()).or(image).ok_or_else(|| {
-                let message = "no cluster runs Flagship yet, and there is no public image: build one as in \
-                           docs/install.md#images, and name it with --image";
+                let message = "no cluster runs Flagship yet, and there is no public image: build one \
+                     (docs/install.md#images), and pass it with --image";
                 Stop::new(Exit::Usage, message)
             })?;
         let pull_secret = live["spec"]["template"]["spec"]["imagePullSecrets"][0]["name"].as_str();
@@ -99,8 +99,8 @@ impl<'a> Installer<'a> {
         let volumes = live["spec"]["template"]["spec"]["volumes"].to_string();
         if !volumes.contains(&format!("\"{}\"", self.site.secret_name().name)) {
             return Err(Stop::failure(format!(
-                "{context}: the installed daemon does not mount a cluster certificate, as earlier releases do not: upgrade it \
-                 first, following docs/upgrading.md"
+                "{context}: the installed daemon does not mount a cluster certificate, probably because it \
+                 is an earlier release: upgrade it first, following docs/upgrading.md"
             )));
         }
         if self.args.writer.export.is_some() {
@@ -108,14 +108,16 @@ impl<'a> Installer<'a> {
             return match container(live)["args"] == container(&rendered)["args"] {
                 true => Ok(()),
                 false => Err(Stop::failure(format!(
-                    "{context}: the installed daemon has flags of its own, which exported manifests would lose: add the \
-                     cluster settings to your manifests as in docs/cluster-identities.md"
+                    "{context}: the installed daemon has custom flags, which exported manifests would \
+                     lose. Instead of using --export, add the cluster's name, address and peers to your \
+                     own manifests (docs/cluster-identities.md)"
                 ))),
             };
         }
         if self.changes_image(live) && !is_installed_by_connect(live) {
             say(&format!(
-                "{context}: keeps the image {}: upgrade it with the tool that installed it",
+                "{context}: keeps the image {}, because this installation was not made by `flagship \
+                 connect`. To change the image, use the tool that installed it",
                 container(live)["image"]
             ))?;
         }
@@ -190,7 +192,8 @@ impl<'a> Installer<'a> {
                 return Err(Stop::new(
                     Exit::Usage,
                     format!(
-                        "{}: the Service has no address outside its cluster: give the one of your gateway with --address {}=HOST:PORT",
+                        "{}: Flagship's Service is of type ClusterIP, so other clusters cannot reach it: \
+                         pass your gateway's address with --address {}=HOST:PORT",
                         cluster.context, self.site.name
                     ),
                 ));
@@ -259,8 +262,9 @@ impl<'a> Installer<'a> {
                 changed.extend((setting.values(live).join(",") != wanted).then(|| setting.to(&wanted)));
             } else if !is_complete {
                 return Err(Stop::failure(format!(
-                    "{}: the installation has its own {}, which this command does not overwrite: set it to {} with the tool \
-                     that installed it, and run this again",
+                    "{}: the installed Deployment already has its own {} flag, which this command does not \
+                     overwrite. Set the flag to {} with the tool that installed the Deployment, and run \
+                     this command again",
                     self.site.cluster.context,
                     setting.flag,
                     wanted.join(",")
@@ -281,7 +285,8 @@ impl<'a> Installer<'a> {
             {
                 let pod = json!({"spec": {"containers": [{"name": container(live)["name"], "env": env}]}});
                 let patch = json!({"metadata": {"annotations": annotations}, "spec": {"template": pod}});
-                let change = "has new cluster settings; its pods are replaced, and payloads keep running";
+                let change = "has new cluster settings (name, address or peers); its pods restart, and \
+                     payloads keep running";
                 writer.patch(cluster, &site.deployment_name(), &Patch::Strategic(&patch), change).await?;
             }
             if !self.changes_image(live) || !is_installed_by_connect(live) {
@@ -312,7 +317,7 @@ impl<'a> Installer<'a> {
             let kind = GroupKind { group: "apps".into(), kind: "Deployment".into() };
             match assess(&kind, &deployment) {
                 Readiness::Ready if deployment["spec"]["replicas"] == 0 => {
-                    Ok(Err("it is scaled to zero".into()))
+                    Ok(Err("its Deployment is scaled to zero".into()))
                 }
                 Readiness::Ready => Ok(Ok(())),
                 Readiness::InProgress(why) | Readiness::Failed(why) => {

@@ -95,7 +95,9 @@ async fn prepare(writer: &WriterArgs, cluster: &Cluster) -> Result<(), Stop> {
         let is_terminating = namespace["metadata"]["deletionTimestamp"].is_string();
         Ok(if is_terminating { Err("it is terminating".into()) } else { Ok(()) })
     };
-    writer.poll(&cluster.context, &format!("the last run's namespace {NAMESPACE} to go"), is_free).await?;
+    writer
+        .poll(&cluster.context, &format!("the previous run's namespace {NAMESPACE} to be deleted"), is_free)
+        .await?;
     writer
         .apply(cluster, &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}))
         .await?;
@@ -113,7 +115,8 @@ async fn remove_members(writer: &WriterArgs, cluster: &Cluster) -> Result<(), St
         let name = Named::of_manifest(&member);
         if !name.name.starts_with("link-") {
             let message = format!(
-                "{}: {name} is in the namespace of the link test: move it elsewhere",
+                "{}: {name} is in the namespace that the link test creates and deletes: move it to another \
+                 namespace, and run this command again",
                 cluster.context
             );
             return Err(Stop::new(Exit::Failure, message));
@@ -122,5 +125,5 @@ async fn remove_members(writer: &WriterArgs, cluster: &Cluster) -> Result<(), St
     }
     let are_gone =
         async || Ok(members().await?.is_empty().then_some(()).ok_or("the daemon is removing them".into()));
-    writer.poll(&cluster.context, "the link test's MultiClusters to go", are_gone).await
+    writer.poll(&cluster.context, "the link test's temporary MultiClusters to be deleted", are_gone).await
 }

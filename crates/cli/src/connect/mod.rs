@@ -71,8 +71,14 @@ pub(crate) async fn run(args: &ConnectArgs) -> Result<Exit, Stop> {
     tell_where_the_key_is(&identities)?;
     if writer.export.is_some() {
         return say(match addresses.contains(&None) {
-            true => "Some addresses are missing. Once the Services in these files have theirs, export again.",
-            false => "Once these files are applied, run this without --export to test the links.",
+            true => {
+                "Some clusters have no address yet, so these files are incomplete. Apply them, wait until \
+                 their Services have addresses, then export again."
+            }
+            false => {
+                "Once these files are applied, run this command without --export to test the links between \
+                 the clusters."
+            }
         })
         .map(|()| Exit::Success);
     }
@@ -113,8 +119,8 @@ async fn checked<'a>(args: &'a ConnectArgs, sites: &'a [Site]) -> Result<Vec<Ins
         args.addresses.iter().any(|(name, at)| name.as_str() == WITNESS && Some(at) == other.as_ref());
     if let Some(other) = other.filter(|_| !args.replace_witness && !is_moved) {
         return Err(Stop::failure(format!(
-            "these clusters already have a witness at {other}, and two witnesses with one name could vote twice: stop \
-             that one for good, then add --replace-witness"
+            "these clusters already have a witness at {other}, and two witnesses with one name could vote \
+             twice: permanently stop the existing witness, then add --replace-witness"
         )));
     }
     let image = deployments().find_map(|deployment| settings::container(deployment)["image"].as_str());
@@ -157,9 +163,9 @@ fn outside_witness(args: &ConnectArgs, identities: &Identities) -> Result<(), St
     };
     identities.secret(&args.writer, &name, &SecretSettings::for_cluster())?;
     say(&format!(
-        "If the witness does not run yet, copy {} to {} as witness-tls, create an empty directory witness-state there, and \
-         start it: flagship witness --cluster-name {WITNESS} --tls-dir witness-tls --state-dir witness-state --listen :{} \
-         --service-address {}",
+        "If the witness is not running yet, copy the directory {} to the host {} as witness-tls, create an \
+         empty directory witness-state there, and start it: flagship witness --cluster-name {WITNESS} \
+         --tls-dir witness-tls --state-dir witness-state --listen :{} --service-address {}",
         dir.join(WITNESS).display(),
         address.host(),
         address.port(),

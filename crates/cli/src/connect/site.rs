@@ -39,7 +39,8 @@ impl Site {
             if let Some((twin, _)) = sites.iter().find(|(_, other)| *other == uid && !uid.is_null()) {
                 let remedy = match is_witness {
                     true => {
-                        "a witness there would be lost with it: use a third cluster, or --witness-address"
+                        "a witness there would fail together with that cluster: use a third cluster, or \
+                         --witness-address"
                     }
                     false => "name each cluster once",
                 };
@@ -53,7 +54,8 @@ impl Site {
                 || (site.name.as_str() == WITNESS && !is_witness)
             {
                 let message = format!(
-                    "the name {} of context {} is taken: give that cluster another one with NAME=CONTEXT",
+                    "the name {} of context {} is taken by another cluster or reserved for the witness: \
+                     choose another name by passing the cluster as NAME=CONTEXT",
                     site.name, site.cluster.context
                 );
                 return Err(Stop::new(Exit::Usage, message));
@@ -71,7 +73,10 @@ impl Site {
         let cluster = install::reach_one(&flags, context).await?;
         let name = wanted.map_or_else(|| name_of(context), Into::into);
         let name = MemberName::new(&name).map_err(|error| {
-            Stop::new(Exit::Usage, format!("context {context} needs a name, as in NAME={context}: {error}"))
+            Stop::new(
+                Exit::Usage,
+                format!("context {context} needs a valid cluster name ({error}): pass it as NAME={context}"),
+            )
         })?;
         // Only the witness's pod has to be adapted to it.
         let is_openshift = is_witness
@@ -85,13 +90,15 @@ impl Site {
             Some(Some(name)) if wanted.is_none_or(|wanted| wanted == name.as_str()) => site.name = name,
             Some(Some(name)) => {
                 return Err(Stop::failure(format!(
-                    "{context} already has the name {name}, under which it is a member of its fleets: keep that name"
+                    "{context} already has the name {name} in its fleets, and this command cannot rename \
+                     it: use that name"
                 )));
             }
             Some(None) if is_witness => {
                 return Err(Stop::failure(format!(
-                    "{context} already runs a witness with member certificates: give it a cluster identity as in \
-                     docs/cluster-identities.md#the-witness, or use another cluster"
+                    "{context} already runs a witness with per-fleet certificates, but this command needs \
+                     one with a cluster certificate and --cluster-name: convert the witness \
+                     (docs/cluster-identities.md#the-witness), or use another cluster"
                 )));
             }
             Some(None) | None => {}

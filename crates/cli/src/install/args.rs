@@ -161,10 +161,10 @@ pub struct Contexts {
 /// How to log in, for a command that names its contexts in flags of its own.
 #[derive(Debug, Args)]
 pub struct Login {
-    /// Kubeconfig to read [default: $KUBECONFIG, else ~/.kube/config]
+    /// Path to the kubeconfig [default: $KUBECONFIG, then ~/.kube/config]
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// How long the login program of a context may take [default: 30s]
+    /// Timeout for a context's credential plugin [default: 30s]
     #[arg(long, env = "FLAGSHIP_LOGIN_TIMEOUT", value_name = "DURATION", value_parser = flagship_types::parse_duration)]
     pub login_timeout: Option<Duration>,
 }

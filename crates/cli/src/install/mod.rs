@@ -120,7 +120,12 @@ pub(crate) async fn reach_one(flags: &ClusterArgs, context: &str) -> Result<Clus
         Some((name, cluster)) if connections.is_empty() && !context.trim().is_empty() => {
             cluster.map_err(in_context(&name))
         }
-        _ => Err(Stop::new(Exit::Usage, printable(&format!("{context:?} is not the name of one context")))),
+        _ => Err(Stop::new(
+            Exit::Usage,
+            printable(&format!(
+                "{context:?} is not the name of one context: pass exactly one kubeconfig context"
+            )),
+        )),
     }
 }
 

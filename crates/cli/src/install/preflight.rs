@@ -174,7 +174,11 @@ async fn load_balancer(cluster: &Cluster) -> Result<Finding, ClusterError> {
         Some((name, _)) => format!("no load balancer has given {name} an external address"),
         None => "cannot tell whether there is a load balancer: no Service uses one yet".into(),
     };
-    Ok(Finding::warn(Topic::Links, message, "if the cluster has none, install with --service-type NodePort"))
+    Ok(Finding::warn(
+        Topic::Links,
+        message,
+        "if the cluster has no load balancer, install with --service-type NodePort",
+    ))
 }
 
 async fn rights(cluster: &Cluster, manifests: &[Value]) -> Result<Finding, ClusterError> {

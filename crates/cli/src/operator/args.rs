@@ -69,10 +69,10 @@ pub struct ResumeArgs {
 /// `flagship switchover`.
 #[derive(Debug, Args)]
 pub struct SwitchoverArgs {
-    /// Member to move the lead to [default: the highest-ranked healthy standby]
+    /// Member to make the leader [default: the highest-ranked healthy standby]
     #[arg(long, value_name = "MEMBER")]
     pub to: Option<MemberName>,
-    /// Show which member would become the leader and whether it is healthy, without moving the lead
+    /// Show which member would become the leader and whether it is healthy, without changing anything
     #[arg(long)]
     pub dry_run: bool,
     /// Reason, recorded in Events and in the history
@@ -124,7 +124,7 @@ pub struct DrainArgs {
     /// Maximum number of payloads to move concurrently
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub parallel: u16,
-    /// Run each fleet's preflight checks without draining or moving anything
+    /// Check whether each payload could move to another cluster, without draining or moving anything
     #[arg(long)]
     pub dry_run: bool,
     /// Reason, shown by flagship status and recorded in Events and in the history
@@ -141,13 +141,13 @@ pub struct DrainArgs {
 /// `flagship drill`.
 #[derive(Debug, Args)]
 pub struct DrillArgs {
-    /// Member to move the lead to during the drill [default: the highest-ranked healthy standby]
+    /// Member to make the leader during the drill [default: the highest-ranked healthy standby]
     #[arg(long, value_name = "MEMBER")]
     pub to: Option<MemberName>,
-    /// Show what would happen, without moving the lead
+    /// Show what would happen, without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// How long to keep the payload on that member once it is ready
+    /// How long to keep the payload on the drill's target member once it is ready
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = flagship_types::parse_duration)]
     pub hold: Duration,
     /// Reason, recorded in Events and in the history
@@ -170,7 +170,7 @@ pub struct ForceLeadArgs {
     /// Member to make the leader [default: the only member in the selected clusters whose daemon is running]
     #[arg(long, value_name = "MEMBER")]
     pub to: Option<MemberName>,
-    /// Highest term known to any member, as shown by flagship status; the new leader uses a higher one
+    /// Highest election term (the number of an election) known to any member, as shown by flagship status; the new leader uses a higher one
     #[arg(long, value_name = "TERM")]
     pub above_term: u64,
     /// Members that you have permanently stopped, including their payloads. List every unreachable member that might be leading

@@ -28,18 +28,23 @@ pub(super) async fn tell_what_stays(member: &Found) -> Result<(), Stop> {
     let name = &member.name;
     let payload = manifests::of(&member.cluster, &member.namespace, &member.spec).await;
     if let Some(names) = payload.ok().as_deref().and_then(manifests::staying) {
-        print(&format!("Left in {name} with their data, which is not copied: {names}\n"))?;
+        print(&format!("A move leaves these in {name} with their data, which is not copied: {names}\n"))?;
     }
     let lines = match effects(member).await {
         Ok(MoveEffects { kept, deleted, volumes, .. }) => {
             let pvcs = volumes.iter().map(|(pvc, _)| pvc.to_string());
-            let lists = [("Kept", kept), ("Volumes", pvcs.collect()), ("Deleted", deleted)];
+            let lists = [
+                ("A move keeps these", kept),
+                ("The payload has these PVCs", pvcs.collect()),
+                ("A move deletes these Services and releases their addresses", deleted),
+            ];
             let lists = lists.into_iter().filter(|(_, all)| !all.is_empty());
             lists.map(|(title, all)| format!("{title} in {name}: {}", all.join("; "))).collect()
         }
         Err(error) => {
             vec![format!(
-                "Warning: cannot determine which Secrets, addresses and volumes {name} retains: {error}"
+                "Warning: cannot determine which Secrets, addresses and volumes a move would keep in \
+                 {name}: {error}"
             )]
         }
     };

@@ -57,10 +57,17 @@ pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
     if status.leading {
         let began = status.history.iter().rev().find(|entry| entry.phases.is_some());
         let began = began.filter(|entry| Some(entry.term) == status.held_term);
-        because
-            .extend(began.and_then(|entry| entry.reason.as_ref()).map(|reason| format!("reason: {reason}")));
+        because.extend(
+            began
+                .and_then(|entry| entry.reason.as_ref())
+                .map(|reason| format!("reason for the last change of leader: {reason}")),
+        );
         if status.chosen {
-            because.push("an administrator moved the lead here, so it does not fail back by rank".into());
+            because.push(
+                "an administrator made it the leader, so there is no automatic failback to a higher-ranked \
+                 member"
+                    .into(),
+            );
         }
     }
     let config = conditions::get(&status.conditions, ConditionType::ConfigInForce);
@@ -83,7 +90,11 @@ pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
     {
         because.push(format!("it is not ready ({}): {}", ready.reason, ready.message));
     }
-    if because.is_empty() { "it has no status yet".into() } else { because.join("; ") }
+    if because.is_empty() {
+        "its daemon has not reported in the MultiCluster's status yet; try again in a few seconds".into()
+    } else {
+        because.join("; ")
+    }
 }
 
 /// Why it does not lead, though its rank is higher than the leader's.
@@ -96,13 +107,18 @@ fn outranks(one: &Found, leader: &Found) -> Option<String> {
     let failures = one.status.failed_lead.as_ref().map_or(0, |failed| failed.times);
     Some(if config.failback == "Manual" {
         format!(
-            "failback is Manual, so its higher rank does not move the lead; to move it: flagship switchover --to {}",
+            "it outranks the leader, but failback is Manual; to make it the leader: flagship switchover \
+             --to {}",
             one.name
         )
     } else if leader.status.chosen {
-        format!("an administrator moved the lead to {}, so it does not fail back by rank", leader.name)
+        format!(
+            "it outranks the leader, but an administrator made {} the leader, so there is no automatic \
+             failback",
+            leader.name
+        )
     } else if config.pause.is_some() {
-        "the fleet is paused, so the lead does not fail back by rank".into()
+        "it outranks the leader, but the fleet is paused, so there is no automatic failback".into()
     } else if failures >= i64::from(flagship_types::FAILURES_THAT_BAR_FAILBACK) {
         format!(
             "the payload failed there {failures} times in a row, so automatic failback is disabled; fix \
@@ -111,7 +127,7 @@ fn outranks(one: &Found, leader: &Found) -> Option<String> {
         )
     } else {
         format!(
-            "it has a higher rank, and takes the lead once it has been healthy for {}",
+            "it outranks the leader, and takes over once it has been healthy for {}",
             config.failback_delay
         )
     })
@@ -150,7 +166,7 @@ mod tests {
         assert!(outranks(&other, &first).unwrap().contains("2 times in a row"));
         assert_eq!(outranks(&first, &first), None);
         first.status.chosen = true;
-        assert!(outranks(&other, &first).unwrap().contains("an administrator moved the lead to a"));
+        assert!(outranks(&other, &first).unwrap().contains("an administrator made a the leader"));
         first.status.configuration = Some(ConfigurationStatus { failback: "Manual".into(), ..config });
         assert!(outranks(&other, &first).unwrap().contains("flagship switchover"));
         other.spec.rank = 5;

@@ -73,8 +73,8 @@ fn check(
         let known = known.and_then(|term| u64::try_from(term).ok()).unwrap_or_default();
         if known > above {
             return Err(format!(
-                "{name} knows term {known}, which is higher than --above-term {above}. Make sure that \
-                 the leader of that term is stopped, then retry with --above-term {known}"
+                "{name} has seen election term {known}, which is higher than --above-term {above}. Make \
+                 sure that the leader of that term is stopped, then retry with --above-term {known}"
             ));
         }
     }
@@ -101,10 +101,10 @@ fn warnings(stopped: &[MemberName], target: &Found, scene: &Scene) -> Vec<String
         .map_or_else(|| target.spec.election.mode == Some(Mode::Quorum), |config| config.mode == "Quorum");
     if quorum {
         warnings.push(format!(
-            "!! Forcing the lead bypasses Quorum mode's guarantee that the payload never runs twice. {} \
+            "!! Forcing a leader bypasses Quorum mode's guarantee that the payload never runs twice. {} \
              will lead with only its own vote; the other voters are added back one at a time as they \
-             reconnect. If any member in --i-have-stopped is still running its payload, two copies will \
-             run. Flagship cannot verify this",
+             reconnect. Flagship cannot verify that the members in --i-have-stopped are stopped: if one \
+             still runs its payload, two copies will run",
             target.name
         ));
     }
@@ -118,14 +118,17 @@ async fn wait(scene: &Scene, target: &Found, timeout: Duration) -> Result<Exit, 
         match target.read().await {
             Ok(status) if status.role.as_deref() == Some("Leader") => {
                 let term = status.held_term.unwrap_or_default();
-                scene.say(&format!("{} is the leader in term {term}. See: flagship status", target.name))?;
+                scene.say(&format!(
+                    "{} is the leader in election term {term}. See: flagship status",
+                    target.name
+                ))?;
                 return Ok(Exit::Success);
             }
             Ok(status) => last.insert("role", status.role.unwrap_or_default()),
             Err(error) => last.insert("error", error.to_string()),
         };
         if Instant::now() >= until {
-            let said: Vec<_> = last.iter().map(|(what, said)| format!("{what} {said}")).collect();
+            let said: Vec<_> = last.iter().map(|(what, said)| format!("last {what}: {said}")).collect();
             return Err(Stop::failure(format!(
                 "timed out waiting for {} to become the leader after {} ({}). Watch it: flagship status -w",
                 target.name,
@@ -150,7 +153,7 @@ mod tests {
         let (old, new) = (at(7), at(8));
         let fleet = [("newyork", &old, true), ("sheffield", &new, false)];
         let stopped = [name("sheffield")];
-        assert!(check(7, &stopped, &fleet).unwrap_err().contains("sheffield knows term 8"));
+        assert!(check(7, &stopped, &fleet).unwrap_err().contains("sheffield has seen election term 8"));
         assert_eq!(check(8, &stopped, &fleet), Ok(()));
         let alive = [("newyork", &old, true), ("sheffield", &new, true)];
         assert!(check(8, &stopped, &alive).unwrap_err().contains("sheffield is not stopped"));

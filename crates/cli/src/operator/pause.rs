@@ -123,7 +123,7 @@ async fn resume_one(scene: &Scene, args: &ResumeArgs) -> Result<Exit, Stop> {
         return Err(Stop::failure(format!("fleet {callsign} was not resumed\n{}", why.join("\n"))));
     }
     print(&format!(
-        "fleet {callsign} has no leader; an election is now allowed on {}\n",
+        "fleet {callsign} has no leader; these members are resumed and may now elect one: {}\n",
         accepted.join(", ")
     ))?;
     let until = Instant::now() + args.timeout;
@@ -231,15 +231,21 @@ fn who<'a>(
 
 fn tell(stored: &Stored, paused: bool) -> Result<Exit, Stop> {
     let what = if paused { "the pause" } else { "the resume" };
-    print(&format!("stored by {}\n", stored.yes.join(", ")))?;
+    print(&format!("{what} is in effect on {}\n", stored.yes.join(", ")))?;
     if !stored.absent.is_empty() {
         let names = stored.absent.join(", ");
-        print(&format!("unreachable, will be notified when they reconnect: {names}\n"))?;
+        print(&format!(
+            "these members are unreachable, and will learn of {what} when they reconnect: {names}\n"
+        ))?;
     }
     if stored.no.is_empty() {
         return Ok(Exit::Success);
     }
-    print(&format!("NOT STORED YET by {}: {what} is not in effect there\n", stored.no.join(", ")))?;
+    print(&format!(
+        "NOT IN EFFECT YET on {}: {what} was not saved there before the timeout. Check the daemon and API \
+         server there\n",
+        stored.no.join(", ")
+    ))?;
     Ok(Exit::Failure)
 }
 

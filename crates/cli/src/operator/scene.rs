@@ -189,9 +189,9 @@ impl Found {
                 // Left there, it would undo a later switchover once a daemon understands it.
                 self.annotate(json!({ BY_RANK_ANNOTATION: null })).await?;
                 return Err(Stop::failure(format!(
-                    "the lead is still pinned to {}, so it will not fail back by rank. That member's daemon \
-                     may be too old to unpin it. In that case, change any member's spec.rank, which also \
-                     unpins the lead",
+                    "leadership is still pinned to {} by the switchover, so there is no automatic failback \
+                     to a higher-ranked member. The leader's daemon may be too old to remove the pin. In \
+                     that case, change any member's spec.rank, which also removes it",
                     self.name
                 )));
             }
@@ -251,7 +251,7 @@ fn refused_what(kind: OrderKind) -> &'static str {
         OrderKind::Pause => "to pause",
         OrderKind::Resume => "to resume",
         OrderKind::Switchover => "the switchover",
-        OrderKind::ForceLead => "to force the lead",
+        OrderKind::ForceLead => "to become the leader by force",
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
         tell_what_stays(leader).await?;
         return Ok(Exit::Success);
     }
-    print(&format!("{} is handing over the lead to {target}\n", leader.name))?;
+    print(&format!("{} is handing over leadership to {target}\n", leader.name))?;
     if !args.wait {
         scene.say("Watch the progress: flagship status -w")?;
         return Ok(Exit::Success);
@@ -125,7 +125,7 @@ impl Step {
             Self::Asked => format!("{leader} accepted the switchover"),
             Self::Stopping => format!("{leader} is stopping its payload"),
             Self::Gone => format!("{leader} has stopped its payload"),
-            Self::Released => format!("{leader} released the lead"),
+            Self::Released => format!("{leader} gave up leadership"),
             Self::Elected => format!("{target} was elected"),
             Self::Applied => format!("{target} applied the payload"),
             Self::Ready => format!("{target} is ready"),
@@ -158,12 +158,13 @@ impl Sight<'_> {
         let now = old.leader.as_deref().filter(is_other)?;
         let returned = lead_of(old).is_some_and(|lead| lead.reason.as_deref() == Some("Unhealthy"));
         let cause = if returned {
-            "handed it back because the payload did not start serving there"
+            "handed leadership back because the payload did not start serving there"
         } else {
-            "did not take or keep it"
+            "did not become or remain the leader"
         };
         Some(format!(
-            "{leader} stopped its payload and released the lead, but {target} {cause}. {now} leads now. See why: flagship history"
+            "{leader} stopped its payload and gave up leadership, but {target} {cause}. {now} leads now. \
+             See why: flagship history"
         ))
     }
 
@@ -273,7 +274,10 @@ fn finish(target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Sto
     if let Some(lead) = lead_of(status) {
         print(&format!("{}\n", lead.message))?;
     }
-    print("The lead will not fail back by rank: only another switchover or a failure moves it\n")?;
+    print(&format!(
+        "{target} stays the leader even if a higher-ranked member is healthy: only another switchover or a \
+         failure moves leadership\n"
+    ))?;
     Ok(Exit::Success)
 }
 

@@ -125,22 +125,22 @@ pub struct PkiShowArgs {
 /// `flagship pki renew`.
 #[derive(Debug, Args)]
 pub struct RenewArgs {
-    /// Names of the clusters, members or witnesses whose certificates are renewed
+    /// Names of the clusters, members or witnesses whose certificates to renew
     #[arg(value_name = "NAME", required_unless_present = "all")]
     pub names: Vec<MemberName>,
-    /// Renew every certificate that the clusters hold, and the others from the same CAs
+    /// Renew every certificate in the clusters' Secrets, and all others that the same CAs issued on this machine
     #[arg(long, conflicts_with = "names")]
     pub all: bool,
-    /// Update the Secrets in the clusters. Without it, only the files beside the CA are written
+    /// Update the Secrets in the clusters. Without it, the new certificates are only written to the CA's directory
     #[arg(long, conflicts_with = "export")]
     pub apply: bool,
-    /// Directory of a CA, or of several; repeat it for each [default: ~/.config/flagship/pki, pki and pki-clusters]
+    /// Directory that contains a CA's ca.key, directly or in subdirectories; can be repeated [default: ~/.config/flagship/pki, pki and pki-clusters]
     #[arg(long = "pki-dir", value_name = "DIR")]
     pub pki_dirs: Vec<PathBuf>,
     /// How many days the new certificates are valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub days: u32,
-    /// Also replace certificates that were issued for that many days within the last day
+    /// Also renew certificates that were issued in the last 24 hours with the same --days, which are otherwise skipped
     #[arg(long)]
     pub force: bool,
     /// Which clusters.

@@ -108,7 +108,8 @@ pub(super) async fn run(args: &RenewArgs) -> Result<Exit, Stop> {
     if found.is_empty() {
         return Err(Stop::new(
             Exit::NotFound,
-            "these clusters hold no Flagship certificate: name the right ones with --context",
+            "these clusters hold no Flagship certificate: select the clusters that run Flagship with \
+             --context",
         ));
     }
     Ok(if renewal.failed { Exit::Failure } else { Exit::Success })
@@ -121,19 +122,23 @@ impl Renewal<'_> {
         if let Some(controller) = controller(&held.secret).filter(|_| {
             held.secret["metadata"]["annotations"]["cert-manager.io/certificate-name"].is_string()
         }) {
-            return say(&format!("{context}: {what} is left to {controller}"));
+            return say(&format!("{context}: skipped {what}, because {controller} renews it"));
         }
         let Some(ca) = store::issuer(&self.authorities, &secret_key(&held.secret, "tls.crt")).cloned() else {
             self.failed = true;
             return say(&format!(
-                "{context}: error: {what} in {name} was not renewed, because the key of its CA was not found: name its \
-                 directory with --pki-dir"
+                "{context}: error: {what} in {name} was not renewed, because the key of its CA was not \
+                 found: pass the directory that contains its ca.key with --pki-dir"
             ));
         };
         let dir = ca.join(held.name.as_str());
         self.seen.push(dir.clone());
         if held.is_fresh(args.days) && !args.force {
-            return say(&format!("{context}: {what} is already valid until {}", held.until()));
+            return say(&format!(
+                "{context}: {what} is already valid until {} and was issued recently; add --force to renew \
+                 it anyway",
+                held.until()
+            ));
         }
         let new = self.issue(&ca, held)?;
         let until = new.as_ref().map(|new| format!(", valid until {}", new.until())).unwrap_or_default();
@@ -167,7 +172,7 @@ impl Renewal<'_> {
             );
         }
         let change = format!(
-            "has a new certificate for {}{until}; it is loaded within 90 s, without a restart",
+            "has a new certificate for {}{until}; Flagship loads it within 90 s, without a restart",
             held.name
         );
         args.writer.patch(cluster, &name, &Patch::Merge(&json!({"data": data})), &change).await
@@ -177,8 +182,8 @@ impl Renewal<'_> {
     fn elsewhere(&mut self, ca: &Path, held: &Held) -> Result<(), Stop> {
         self.issue(ca, held)?;
         say(&format!(
-            "warning: {} is in none of these clusters, so it is renewed in {} only: add its cluster with --context, or copy \
-             that directory to where it runs",
+            "warning: {} is in none of these clusters, so it is renewed only in the local directory {}. \
+             Add its cluster with --context, or copy that directory to the host that uses the certificate",
             held.describe(),
             ca.join(held.name.as_str()).display()
         ))

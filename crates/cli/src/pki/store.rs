@@ -42,7 +42,8 @@ pub(crate) fn issuer<'a>(authorities: &'a [PathBuf], certificate: &[u8]) -> Opti
 pub(super) fn cluster_authority(dir: &Path) -> Result<ClusterAuthority, Stop> {
     ClusterAuthority::open(dir)?.ok_or_else(|| {
         let message = format!(
-            "{} has no ca.key: set --out to the directory that flagship pki init-clusters created",
+            "cannot issue a certificate: the directory {} has no ca.key. Set --out to the directory that \
+             flagship pki init-clusters created",
             dir.display()
         );
         Stop::new(Exit::NotFound, message)

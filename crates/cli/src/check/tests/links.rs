@@ -62,8 +62,8 @@ fn who_has_no_room_in_the_list_of_a_large_fleet_is_not_called_unheard() {
     newyork.member_counts = Some(flagship_k8s_api::MemberCounts::new(40, 0, 0, 0));
     let findings = links::by_status(&fleet);
     assert_eq!(worst(&findings), []);
-    let said = "newyork knows 40 members, 40 of them alive; its status lists only 32, which leaves out 1 of the \
-         MultiClusters found";
+    let said = "newyork knows 40 members, 40 of them alive. Its status can list only 32, so its connection \
+         to 1 of the members could not be checked individually";
     assert!(findings.iter().any(|finding| finding.message == said), "{findings:?}");
 
     let with = |fleet: &mut Vec<Located>, alive, down| {
@@ -76,7 +76,7 @@ fn who_has_no_room_in_the_list_of_a_large_fleet_is_not_called_unheard() {
     };
     let found = with(&mut fleet, 39, 1);
     assert!(
-        matches!(found.as_slice(), [(Level::Warn, said)] if said.ends_with("does not see all of those as Alive")),
+        matches!(found.as_slice(), [(Level::Warn, said)] if said.ends_with("one unlisted member is not Alive")),
         "{found:?}"
     );
     for number in 0..39 {
@@ -97,9 +97,9 @@ fn who_has_no_room_in_the_list_of_a_large_fleet_is_not_called_unheard() {
         fleet.push(edge);
     }
     let found = with(&mut fleet, 40, 0);
-    let unheard = found
-        .iter()
-        .filter(|(level, said)| *level == Level::Fail && said.ends_with("never heard from some of those"));
+    let unheard = found.iter().filter(|(level, said)| {
+        *level == Level::Fail && said.ends_with("never heard from some of the unlisted members")
+    });
     assert_eq!(unheard.count(), 1, "41 objects: {found:?}");
 
     // All that it counts is listed: sheffield is not among them.
@@ -169,8 +169,16 @@ fn a_forgotten_member_that_runs_is_told() {
     assert_eq!(
         worst(&findings),
         [
-            (Level::Fail, "newyork was told to forget sheffield, but that member's daemon is still running"),
-            (Level::Fail, "sheffield was told to forget newyork, but that member's daemon is still running"),
+            (
+                Level::Fail,
+                "newyork was told to forget sheffield as permanently gone, but the forgotten member's \
+                 daemon is still running"
+            ),
+            (
+                Level::Fail,
+                "sheffield was told to forget newyork as permanently gone, but the forgotten member's \
+                 daemon is still running"
+            ),
         ]
     );
     let hint = findings[0].hint.as_ref().unwrap();

@@ -74,7 +74,11 @@ fn what_objects_disagree_about_is_found() {
             "the payload of sheffield differs from that of newyork",
         ),
         (|f| f[1].payload = Err("line 3: what".into()), Level::Fail, "sheffield: payload: line 3: what"),
-        (|f| f[1].object.status = None, Level::Fail, "sheffield: no daemon has written a status"),
+        (
+            |f| f[1].object.status = None,
+            Level::Fail,
+            "sheffield: no daemon has written a status to its MultiCluster",
+        ),
         (|f| f[1].object.spec.service_address = Some("a b".into()), Level::Fail, "spec.serviceAddress"),
     ];
     for (change, level, said) in table {

@@ -138,12 +138,12 @@ async fn replace_finalizer(cluster: &Cluster, member: &Member) -> Result<(), Clu
 fn next_steps(sites: &[Site<'_>]) -> String {
     let (running, idle): (Vec<_>, Vec<_>) = sites.iter().partition(|site| site.runs());
     let mut text = String::from(
-        "\nThere is no failover until Flagship is installed. It needs certificates\nand your --image: \
-         see docs/migrate.md.\n",
+        "\nThere is no failover until Flagship is installed. Create its certificates\n(docs/migrate.md), \
+         and add --image with your image to the commands below.\n",
     );
     for (sites, when) in [
         (running, "First install it in the clusters that run a payload, and wait until it is ready"),
-        (idle, "Install it last in the clusters that run no payload"),
+        (idle, "Install it last in the clusters that run no payload, or they may start a second copy"),
     ] {
         if !sites.is_empty() {
             let commands: Vec<String> = sites.into_iter().map(install_command).collect();

@@ -45,8 +45,8 @@ fn of_site(site: &Site<'_>) -> Vec<String> {
     emptied.retain(|callsign| !site.kept().any(|kept| kept.callsign == *callsign));
     let emptied = emptied.into_iter().map(|callsign| {
         format!(
-            "{context}: --drop would leave no member of fleet {callsign} in this cluster. Append \
-             @CONTEXT to limit it to one cluster"
+            "{context}: --drop would leave no member of fleet {callsign} in this cluster. Append @CONTEXT \
+             to the --drop value to limit it to one cluster"
         )
     });
     unbound.chain(emptied).collect()
@@ -69,7 +69,8 @@ fn of_fleet(callsign: &str, members: &[(&Site<'_>, &Member)], may_be_alone: bool
             } else if other.name == name.name {
                 obstacles.push(format!(
                     "{context}: {name} has the same name as the member in {other_context}, but member \
-                     names must be unique. Create a copy with a different name in this cluster, then add {drop}"
+                     names must be unique. Create a copy of the MultiCluster with a different name in this \
+                     cluster, then have the original deleted by adding {drop}"
                 ));
             }
         }
@@ -112,9 +113,9 @@ fn of_payload(site: &Site<'_>, member: &Member, adopt_all: bool) -> Vec<String> 
         let abandoned = member.running().map(|part| &part.name).filter(|object| !heirs.contains(object));
         return Vec::from_iter(abandoned.map(|object| {
             format!(
-                "{name} will be deleted, which would leave its {object} unmanaged. Add that object to \
-                 the payload of a remaining MultiCluster. Or, if you no longer need it or any data it \
-                 holds, delete it: {}",
+                "the migration would delete {name}, which would leave its {object} unmanaged. Add that \
+                 object to the payload of a remaining MultiCluster. Or, if you no longer need it or any \
+                 data it holds, delete it: {}",
                 object.kubectl(site.cluster, "delete")
             )
         }));

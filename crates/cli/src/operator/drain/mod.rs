@@ -152,7 +152,8 @@ async fn await_confirmations(
         tally.fail(
             scene,
             &format!(
-                "{name} did not confirm the drain, so it may become the leader again; upgrade its daemon"
+                "{name} did not confirm the drain, so it may become the leader again. Its daemon may be \
+                 too old to support drains; if so, upgrade its daemon"
             ),
         );
     }
@@ -192,7 +193,7 @@ async fn verify(cluster: &Cluster, tally: &mut Tally) -> Result<(), Stop> {
         if Drain::of(&object).is_none() {
             tally.fail_once(callsign, format!("{name} was created or undrained during the drain"));
         } else if object.status.as_ref().is_some_and(|status| status.leading) {
-            tally.fail_once(callsign, format!("{name} took the lead during the drain"));
+            tally.fail_once(callsign, format!("{name} became the leader during the drain"));
         }
     }
     Ok(())

@@ -27,12 +27,15 @@ pub(super) async fn move_lead(args: &DrainArgs, scene: &Scene, member: &Found) -
         false => None,
     };
     let target = match (target, args.dry_run) {
-        (Some(target), true) => return Ok(format!("preflight passed; the lead would go to {target}")),
-        (None, true) => return Ok(format!("the lead is already leaving {}", member.name)),
+        (Some(target), true) => {
+            return Ok(format!("{target} passed the checks for taking over, and would become the leader"));
+        }
+        (None, true) => return Ok(format!("{} is already giving up leadership", member.name)),
         (Some(target), false) => {
             let callsign = &scene.view.callsign;
             scene.say(&format!(
-                "{callsign}: preflight passed; {} is handing over the lead to {target}",
+                "{callsign}: {target} passed the checks for taking over; {} is handing over leadership to \
+                 {target}",
                 member.name
             ))?;
             target
@@ -53,7 +56,7 @@ async fn read(member: &Found) -> Result<MultiClusterStatus, Stop> {
 /// Orders the switchover and returns its target; `None` if the lead began to move for another reason.
 async fn request(args: &DrainArgs, scene: &Scene, member: &Found) -> Result<Option<String>, Stop> {
     let name = &member.name;
-    let stays = |cause: &str| Stop::failure(format!("the lead stays with {name}: {cause}"));
+    let stays = |cause: &str| Stop::failure(format!("{name} remains the leader: {cause}"));
     if !member.alive {
         return Err(Stop::failure(format!(
             "{name} was the leader and its daemon is down, so its payload may still be running"
@@ -92,7 +95,7 @@ async fn successor(member: &Found, timeout: Duration) -> Result<String, Stop> {
     loop {
         if let Ok(status) = member.read().await {
             if holds_lead(&status) {
-                return Err(Stop::failure(format!("{name} kept the lead. See why: flagship history")));
+                return Err(Stop::failure(format!("{name} is still the leader. See why: flagship history")));
             }
             if let Some(leader) = status.leader.filter(|leader| leader != name) {
                 return Ok(leader);

@@ -30,7 +30,8 @@ pub(crate) async fn run(args: &DrainedCluster) -> Result<Exit, Stop> {
         0 => format!("{context} is not drained"),
         members => {
             format!(
-                "{} undrained in {context}; the normal rank and failback rules apply again",
+                "{} undrained in {context}; the normal rank and failback rules apply again, so payloads \
+                 may move back",
                 counted(members, "member")
             )
         }
@@ -53,7 +54,7 @@ async fn undrain(scene: &Scene, member: &Found) -> Result<(), Stop> {
         if leader.status.chosen && !follows_drain {
             let (callsign, leader) = (&scene.view.callsign, &leader.name);
             scene.say(&format!(
-                "{callsign}: the lead stays with {leader}, where a later switchover moved it"
+                "{callsign}: {leader} remains the leader, because a switchover chose it after the drain"
             ))?;
         } else {
             leader.unpin(REASON).await?;

@@ -69,7 +69,8 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
     if there.is_err() {
         // A terminal that has gone must not keep the lead from returning.
         drop(print(&format!(
-            "Ending the drill early and moving the lead back to {}; press Ctrl-C to abort that\n",
+            "Ending the drill early and moving leadership back to {}; press Ctrl-C to stop without \
+             finishing the move back\n",
             plan.home.name
         )));
     }
@@ -86,7 +87,7 @@ async fn drill(args: &DrillArgs, report: &mut Report) -> Result<Exit, Stop> {
         (there, Err(why)) => {
             let first = there.err().map(|why| format!("the drill failed: {why}\n")).unwrap_or_default();
             Err(Stop::failure(format!(
-                "{first}moving the lead back failed: {why}\n{}",
+                "{first}moving leadership back failed: {why}\n{}",
                 plan.standing().await
             )))
         }
@@ -109,7 +110,7 @@ impl Plan<'_> {
 
     /// Follows a move until the payload is ready.
     async fn measure(&self, from: &Found, to: &Found, began: Instant) -> Result<Move, Stop> {
-        print(&format!("\n{} is handing over the lead to {}\n", from.name, to.name))?;
+        print(&format!("\n{} is handing over leadership to {}\n", from.name, to.name))?;
         let status = follow(self.scene, from, &to.name, began, self.args.timeout).await?;
         let measured = Move::new(from, to, began.elapsed(), &status.unwrap_or_default());
         print(&format!("{measured}\n"))?;
@@ -148,7 +149,7 @@ impl Plan<'_> {
             let read = self.target.read().await;
             if read.as_ref().is_ok_and(|status| !(leads(status) && status.ready)) {
                 return Err(Stop::failure(format!(
-                    "{name} lost the lead or its payload stopped being ready"
+                    "{name} lost leadership or its payload stopped being ready"
                 )));
             }
             let left = self.args.hold.saturating_sub(since.elapsed());
@@ -234,14 +235,15 @@ impl Plan<'_> {
         }
         let Found { name, object, namespace, cluster, status, .. } = self.home;
         lines.push(format!(
-            "If {name} is not the leader, move the lead back: flagship switchover --to {}",
+            "If {name} is not the leader, move leadership back: flagship switchover --to {}",
             quoted(name)
         ));
         if !status.chosen {
             let annotation = quoted(&format!("{BY_RANK_ANNOTATION}={}", self.home.by_rank("drill")));
             let (kubectl, namespace, name) = (&cluster.kubectl, quoted(namespace), quoted(object));
             lines.push(format!(
-                "Then re-enable failback by rank: {kubectl} annotate mc -n {namespace} {name} {annotation}"
+                "Then re-enable automatic failback to the highest-ranked member: {kubectl} annotate mc -n \
+                 {namespace} {name} {annotation}"
             ));
         }
         lines.join("\n")

@@ -44,14 +44,14 @@ impl<'a> Plan<'a> {
             return Err(refusal(Exit::Failure, &clauses.join("; ")));
         }
         if let Some(why) = no_way_back(home).await {
-            let why = format!("the lead might not return to {}: {why}", home.name);
+            let why = format!("leadership might not return to {} after the drill: {why}", home.name);
             return Err(refusal(Exit::Failure, &why));
         }
         let target = target(scene, home, args).await?;
         if other_settings(&target.name, &target.status).is_some() {
             let why = format!(
-                "{} has different spec.election settings, which would apply to the whole fleet. Compare \
-                 them: flagship check",
+                "{} has different spec.election settings, which would apply to the whole fleet while it \
+                 leads. Compare them: flagship check",
                 target.name
             );
             return Err(refusal(Exit::Failure, &why));
@@ -129,7 +129,7 @@ async fn target<'a>(scene: &'a Scene, home: &Found, args: &DrillArgs) -> Result<
     print_warnings(&answer)?;
     let name = answer.target.unwrap_or_default();
     let Some(target) = scene.find(&name) else {
-        let why = format!("the cluster of {name} is needed to move the lead back: add it to --context");
+        let why = format!("the cluster of {name} is needed to move leadership back: add it to --context");
         return Err(refusal(Exit::NotFound, &why));
     };
     // Changes nothing, and takes the same right as the order to return.
@@ -138,7 +138,7 @@ async fn target<'a>(scene: &'a Scene, home: &Found, args: &DrillArgs) -> Result<
         Err(stop) => Err(refusal(
             stop.exit,
             &format!(
-                "cannot annotate the MultiCluster of {name}, which is needed to move the lead back: {stop}"
+                "cannot annotate the MultiCluster of {name}, which is needed to move leadership back: {stop}"
             ),
         )),
     }

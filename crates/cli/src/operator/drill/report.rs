@@ -63,10 +63,10 @@ impl fmt::Display for Move {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "The move took {}", seconds(self.total_ms))?;
         let phases = [
-            ("stopped", self.phases.predecessor_stopped_ms),
-            ("elected", self.phases.elected_ms),
-            ("created", self.phases.payload_created_ms),
-            ("ready", self.phases.payload_ready_ms),
+            ("old payload stopped after", self.phases.predecessor_stopped_ms),
+            ("elected after", self.phases.elected_ms),
+            ("new payload created after", self.phases.payload_created_ms),
+            ("ready after", self.phases.payload_ready_ms),
         ];
         let known = phases.into_iter().filter_map(|(phase, ms)| Some(format!("{phase} {}", seconds(ms?))));
         match known.collect::<Vec<_>>().as_slice() {
