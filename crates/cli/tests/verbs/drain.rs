@@ -15,7 +15,12 @@ async fn every_lead_moves_and_at_most_so_many_at_a_time() {
     let text = estate.expect(Exit::Success, "drain newyork --parallel 3 --reason racks").await;
     assert_says(
         &text,
-        &["10 members and leads 9 fleets", "app-000: preflight passed", "[9/9]", "newyork is drained"],
+        &[
+            "10 members and leads 9 fleets",
+            "app-000: sheffield passed the checks",
+            "[9/9]",
+            "newyork is drained",
+        ],
     );
     assert_says(&text, &["app-008: Warning: in sheffield, a node is cordoned"]);
     {
@@ -42,15 +47,19 @@ async fn fleets_that_cannot_move_stay_and_are_named() {
         [(1, "preflight failed in sheffield: no quota"), (2, "no other member is eligible to lead")].into();
     estate.world().pause(3, Some("network work"));
     let causes = [
-        "app-001: the lead stays with newyork: preflight failed in sheffield: no quota",
-        "app-002: the lead stays with newyork: no other member is eligible to lead",
-        "app-003: the lead stays with newyork: the fleet is paused (network work)",
+        "app-001: newyork remains the leader: preflight failed in sheffield: no quota",
+        "app-002: newyork remains the leader: no other member is eligible to lead",
+        "app-003: newyork remains the leader: the fleet is paused (network work)",
         "-A --fleet app-003",
     ];
     let text = estate.expect(Exit::Failure, "drain newyork --dry-run").await;
     assert_says(
         &text,
-        &[&causes[..], &["app-004: preflight passed; the lead would go to sheffield"]].concat(),
+        &[
+            &causes[..],
+            &["app-004: sheffield passed the checks for taking over, and would become the leader"],
+        ]
+        .concat(),
     );
     assert_eq!(estate.world().moves, 0);
     assert!(estate.world().drained(NEWYORK).is_empty());
@@ -115,7 +124,7 @@ async fn undrain_removes_only_the_pins_of_the_drain() {
     assert_eq!(estate.world().drained(NEWYORK), [0, 2]);
 
     let text = estate.expect(Exit::Success, "undrain newyork").await;
-    assert_says(&text, &["app-002: the lead stays with sheffield", "2 members undrained"]);
+    assert_says(&text, &["app-002: sheffield remains the leader", "2 members undrained"]);
     let has = |field: &'static str| move |member: &Value| member["status"][field] == true;
     assert_eq!(estate.world().having(SHEFFIELD, has("chosen")), [1, 2]);
     assert_eq!(estate.world().having(NEWYORK, has("askedByRank")), [0, 2]);

@@ -183,7 +183,10 @@ async fn a_switchover_never_says_that_a_released_lead_was_kept() {
     for (held_term, expected) in [
         (json!(3), "remains the leader in term 3"),
         (json!(null), "the switchover continues"),
-        (json!(4), "released the lead, but sheffield did not take or keep it. newyork leads now"),
+        (
+            json!(4),
+            "gave up leadership, but sheffield did not become or remain the leader. newyork leads now",
+        ),
     ] {
         let fleet = sound_fleet().await;
         edit(&fleet.newyork, |object| object["status"]["heldTermAfter"] = held_term.clone());

@@ -39,7 +39,7 @@ fn the_lead_returns_long_before_the_promote_timeout() {
         let result =
             tokio::task::spawn_blocking(move || flagship.run(&args.each_ref().map(String::as_str))).await?;
         let said = result.err().context("the switchover succeeded")?.to_string();
-        ensure!(said.contains("released the lead") && said.contains("sheffield leads now"), "{said}");
+        ensure!(said.contains("gave up leadership") && said.contains("sheffield leads now"), "{said}");
         sheffield.wait_leading(Duration::from_secs(60)).await?;
         world.condition("newyork", "Ready", "False", "FailedAsLeader").await
     });

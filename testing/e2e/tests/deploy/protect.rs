@@ -43,7 +43,9 @@ fn what_would_cost_service_or_data_is_refused_or_left_alone() {
         let before = start_applications(shell).await?;
         shell.fails(PROTECT, &["run flagship connect first"]).await?;
         shell.fails("flagship connect newyork west=newyork --image f:1", &["are the same cluster"]).await?;
-        shell.fails(&format!("{CONNECT} --witness newyork"), &["would be lost with it"]).await?;
+        shell
+            .fails(&format!("{CONNECT} --witness newyork"), &["would fail together with that cluster"])
+            .await?;
         let inventory = shell.run(INVENTORY).await?;
         shell.says(&format!("{CONNECT} --dry-run\n! test -e .config"), &["(dry run)"]).await?;
         ensure!(shell.run(INVENTORY).await? == inventory, "a dry run changed the cluster");
@@ -140,7 +142,7 @@ fn exported_files_lead_through_the_same_steps() {
             shell.says(&format!("{command} --export git\n{commit}"), &[words]).await
         };
         with_kubelets(shell, async {
-            step(CONNECT, "addresses are missing").await?;
+            step(CONNECT, "Some clusters have no address yet").await?;
             shell.eventually(&format!("{CONNECT} --export git | grep -q 'to test the links'")).await?;
             step(CONNECT, "to test the links").await?;
             shell.says(CONNECT, &["Connected"]).await?;

@@ -84,7 +84,7 @@ fn a_pause_survives_restarts_and_holds_a_failover_back_until_it_is_ended() {
             world.condition("newyork", "Ready", "True", "").await?;
             flagship(world, &["check", "--tls-dir", &tls])?;
             let said = flagship(world, &["pause", "--reason", "network work"])?;
-            ensure!(said.contains("stored by sheffield, newyork"), "{said}");
+            ensure!(said.contains("the pause is in effect on sheffield, newyork"), "{said}");
             for name in ["newyork", "sheffield"] {
                 world.condition(name, "Paused", "True", "network work").await?;
             }
