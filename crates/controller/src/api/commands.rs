@@ -72,8 +72,8 @@ impl Commands<'_> {
         let namespace = namespace.map(|name| format!(" --namespace {}", word(name))).unwrap_or_default();
         if callsign.is_scoped() {
             return Advice::new(
-                "If cert-manager or SPIRE issues your certificates, fix it there. Otherwise issue one \
-                 from the CA that the other clusters use (here in the directory pki-clusters)",
+                "If cert-manager or SPIRE issues your certificates, fix the certificate there; otherwise \
+                 issue one from the CA that the other clusters use (expected in the directory pki-clusters)",
                 format!(
                     "flagship pki add-cluster --cluster {member} --out pki-clusters --force{namespace} && \
                  kubectl apply -f pki-clusters/{member}/secret.yaml"
@@ -82,10 +82,10 @@ impl Commands<'_> {
         }
         Advice::new(
             format!(
-                "If cert-manager or SPIRE issues your certificates, fix it there. Otherwise issue one \
-                 from the CA that the other members use (here in the directory pki; if the daemon runs \
-                 outside a pod, copy pki/{member}/* to --tls-dir instead; a second fleet in one daemon \
-                 needs its own --secret-name)"
+                "If cert-manager or SPIRE issues your certificates, fix the certificate there; otherwise \
+                 issue one from the CA that the other members use (expected in the directory pki; if the \
+                 daemon runs outside a pod, copy pki/{member}/* to --tls-dir instead; a second fleet in \
+                 one daemon needs its own --secret-name)"
             ),
             format!(
                 "flagship pki add-member --fleet {fleet} --member {member} \

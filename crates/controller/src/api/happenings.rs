@@ -94,8 +94,8 @@ pub(crate) fn of_node(event: &NodeEvent, own: &MemberName) -> Option<Happening> 
         }
         NodeEvent::NameInUse => {
             let note = format!(
-                "duplicate member name: another running daemon in this fleet is also named {own}, so \
-                 this member makes no changes until it is gone. Recreate one of the two MultiClusters \
+                "duplicate member name: another running daemon in this fleet is also named {own}, so this \
+                 member makes no changes until that daemon is gone. Recreate one of the two MultiClusters \
                  under a new name, and issue a certificate for that name: {}",
                 certificate_for_new_name("CALLSIGN")
             );
@@ -103,15 +103,16 @@ pub(crate) fn of_node(event: &NodeEvent, own: &MemberName) -> Option<Happening> 
         }
         NodeEvent::Froze(missed) => {
             let note = format!(
-                "the daemon froze for {}; checking which member is the leader before making any changes",
+                "the daemon process was suspended for {} (for example by CPU starvation or a paused VM); \
+                 checking which member is the leader before making any changes",
                 format_duration(*missed)
             );
             Some(Happening::warning("Paused", note).throttled("paused".into()))
         }
         NodeEvent::StoreFailed(error) => {
             let note = format!(
-                "cannot save the election state, so votes and leadership changes that depend on it \
-                    are on hold: {error}"
+                "cannot save the election state in the MultiCluster status: {error}. Retrying; votes and \
+                 leadership changes that depend on it wait until it is saved"
             );
             Some(Happening::warning("StoreFailed", note).event_only().throttled("store".into()))
         }
@@ -188,14 +189,15 @@ fn of_election(event: &ElectionEvent, own: &MemberName) -> Option<Happening> {
             return Some(Happening::new(notice).under(*term).throttled(format!("claim/{by}")));
         }
         ElectionEvent::SwitchoverAccepted { term, to, reason } => {
-            let note =
-                format!("{own} is handing over leadership of term {term} to {to} ({})", reason.as_str());
+            let why = reasons::resign(*reason);
+            let note = format!("{own} is handing over leadership of term {term} to {to} because {why}");
             (Notice::normal("HandingOver", note), *term)
         }
         ElectionEvent::SwitchoverRefused { to, reason, because } => {
             let to = to.as_ref().map_or("another member".to_owned(), ToString::to_string);
             let because = reasons::switchover(because);
-            let note = format!("cannot hand over leadership to {to} ({}): {because}", reason.as_str());
+            let why = reasons::resign(*reason);
+            let note = format!("{why}, but this member cannot hand over leadership to {to}: {because}");
             return Some(Happening::warning("HandOverRefused", note).event_only());
         }
         ElectionEvent::Preflight(_) => return None,
@@ -272,14 +274,12 @@ fn elected(own: &MemberName, ascent: &Ascent) -> String {
         ascent.predecessor.as_ref().map_or_else(|| "the previous leader".to_owned(), ToString::to_string);
     let why = match ascent.reason {
         AscentReason::Founding => "the fleet had no leader before".to_owned(),
-        AscentReason::Regained => {
-            "it had lost leadership, and no other member took over in the meantime".to_owned()
-        }
+        AscentReason::Regained => "no other member took over after it had lost leadership".to_owned(),
         AscentReason::Crash => format!("the daemon of {former} exited"),
         AscentReason::Silence => format!("{former} became unreachable"),
         AscentReason::Rank => format!("{former} handed over to this higher-ranked member"),
         AscentReason::Switchover => format!("an administrator requested a switchover from {former}"),
-        AscentReason::Unhealthy => format!("the payload in {former} did not become ready in time"),
+        AscentReason::Unhealthy => format!("the payload in {former} did not become or stay available"),
         AscentReason::Removal => format!("{former} was removed from the fleet"),
         AscentReason::Handover => format!("{former} handed over leadership"),
         AscentReason::Found => "the payload was already running in this cluster".to_owned(),
@@ -291,9 +291,9 @@ fn elected(own: &MemberName, ascent: &Ascent) -> String {
     let reached = reached
         .into_iter()
         .filter_map(|(what, after)| Some(format!("{what} after {}", format_duration(after?))));
-    let (term, reason) = (ascent.term, ascent.reason.as_str());
+    let term = ascent.term;
     format!(
-        "{own} became the leader in term {term} ({reason}): {why}; {}",
+        "{own} became the leader in term {term} because {why}; {}",
         reached.collect::<Vec<_>>().join(", ")
     )
 }
@@ -324,7 +324,9 @@ fn because(refusal: Refusal) -> String {
         Refusal::BetterCandidate => "it is a better candidate and is running for leader itself".into(),
         Refusal::ReservedForSuccessor => "leadership is being handed over to another member".into(),
         Refusal::Leading => "it is the leader itself".into(),
-        Refusal::NoRecord => "it has no voting record and cannot vote yet".into(),
+        Refusal::NoRecord => {
+            "it is new or has lost the record of its earlier votes, and cannot vote yet".into()
+        }
         Refusal::TermJump => "the requested term is implausibly far ahead of its own".into(),
         Refusal::Leased => "it granted another member a leader lease that has not expired".into(),
         Refusal::OldConfig => "its fleet configuration differs from the candidate's".into(),
@@ -359,25 +361,8 @@ pub(crate) fn resumed(term: Term) -> Happening {
 
 /// A stop begins.
 pub(crate) fn stopping(term: Term, reason: ResignReason) -> Happening {
-    let why = match reason {
-        ResignReason::Superseded => "another member has replaced this one as the leader",
-        ResignReason::Handover => "a higher-ranked member is taking over",
-        ResignReason::Switchover => "an administrator requested a switchover to another member",
-        ResignReason::Unhealthy => "the payload did not become ready in time, and another member is healthy",
-        ResignReason::NotCandidate => {
-            "this member is drained, has spec.candidate set to false, or has a failing health gate, and \
-             another member can take over"
-        }
-        ResignReason::Removal => "this MultiCluster is being deleted or is leaving the fleet",
-        ResignReason::Operator => {
-            "the daemon is shutting down and no other replica in this cluster is taking over"
-        }
-        ResignReason::Unfinished => "a previous daemon process had started to delete it",
-        ResignReason::LeaseLost => {
-            "a majority of the voters did not renew this member's leader lease in time"
-        }
-    };
-    let note = format!("deleting the payload of term {term} ({}): {why}", reason.as_str());
+    let why = reasons::resign(reason);
+    let note = format!("deleting the payload from this cluster and stepping down from term {term}: {why}");
     Happening::normal("Stopping", note).under(term)
 }
 
@@ -397,8 +382,8 @@ mod tests {
         let happening = of_node(&NodeEvent::Election(event), &name("newyork")).unwrap();
         assert_eq!(
             happening.notice.note,
-            "newyork became the leader in term 7 (Crash): the daemon of sheffield exited; detected after 900ms, \
-             elected after 1.2s"
+            "newyork became the leader in term 7 because the daemon of sheffield exited; detected after \
+             900ms, elected after 1.2s"
         );
         assert!(happening.history && happening.throttle.is_none());
         let phases = phases_of(&happening.lead.unwrap().phases);
@@ -425,7 +410,7 @@ mod tests {
         let told = note(ascended(AscentReason::Switchover, Some("sheffield"), phases));
         assert_eq!(
             told,
-            "newyork became the leader in term 7 (Switchover): an administrator requested a switchover from \
+            "newyork became the leader in term 7 because an administrator requested a switchover from \
              sheffield; predecessor stopped after 700ms, elected after 750ms"
         );
         assert!(

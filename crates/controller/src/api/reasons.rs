@@ -1,8 +1,8 @@
 //! Why something does not happen, or not yet: the election's reasons as sentences for people.
 
 use flagship_node::{
-    CalledOff, FOUNDING_WAIT, NoForce, NoPause, NoSwitchover, OrderRefused, Presence, RESERVATION, Unfit,
-    VotersRefused, Waiting, handover_refusal,
+    CalledOff, FOUNDING_WAIT, NoForce, NoPause, NoSwitchover, OrderRefused, Presence, RESERVATION,
+    ResignReason, Unfit, VotersRefused, Waiting, handover_refusal,
 };
 use flagship_types::{MemberName, format_duration};
 
@@ -77,6 +77,27 @@ pub(crate) fn switchover(because: &NoSwitchover) -> String {
     }
 }
 
+/// Why a leader gives up its lead, or tries to, as a clause.
+pub(crate) fn resign(reason: ResignReason) -> &'static str {
+    match reason {
+        ResignReason::Superseded => "another member has replaced this one as the leader",
+        ResignReason::Handover => "a higher-ranked member asked to take over",
+        ResignReason::Switchover => "an administrator requested a switchover",
+        ResignReason::Unhealthy => "the payload did not become or stay available here",
+        ResignReason::NotCandidate => {
+            "this member is drained, has spec.candidate set to false, or has a failing health gate"
+        }
+        ResignReason::Removal => "this MultiCluster is being deleted or is leaving the fleet",
+        ResignReason::Operator => {
+            "the daemon is shutting down and no other replica in this cluster is taking over"
+        }
+        ResignReason::Unfinished => "a previous daemon process had started to delete the payload",
+        ResignReason::LeaseLost => {
+            "a majority of the voters did not renew this member's leader lease in time"
+        }
+    }
+}
+
 /// Why a member cannot take the lead now.
 pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
     let why = match why {
@@ -104,7 +125,7 @@ pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
         Unfit::Unfenced(other) => {
             return format!(
                 "{name} has no beforePromote hook to fence {other}, which was unable to stop its payload \
-                 at last contact"
+                 at last contact and may still be running it"
             );
         }
     };
@@ -139,8 +160,8 @@ pub(crate) fn force(because: &NoForce) -> String {
                 .into()
         }
         NoForce::NoRecord => {
-            "this member lost its voting record, so it may already have voted in any term: admit it \
-             first with `flagship fleet admit`"
+            "this member has lost the record of its earlier votes, so it could vote twice in one election. \
+             To accept that risk, admit it first with `flagship fleet admit`"
                 .into()
         }
         NoForce::NotHighest { above, known } => format!(
@@ -149,8 +170,8 @@ pub(crate) fn force(because: &NoForce) -> String {
         ),
         NoForce::TooHigh { above, known } => {
             format!(
-                "--above-term {above} is too far above {known}, the highest term that this member has \
-                seen"
+                "--above-term {above} is too far above {known}, the highest election term that this member \
+                 has seen"
             )
         }
         NoForce::Itself(name) => {
@@ -210,13 +231,14 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
             join(others, ", ")
         ),
         Waiting::VoterRecords(of) => format!(
-            "this member has no voting record, so it cannot vote until it has fetched the records of {} \
-             or an administrator admits it",
+            "this member is new or has lost the record of its earlier votes, so it cannot vote until it \
+             has fetched the election state from {} or an administrator admits it",
             join(of, ", ")
         ),
         Waiting::Records(of) => {
             format!(
-                "fetching the voting records of {}: waiting for each to respond or be marked Down",
+                "this member is joining and needs the election state of {}: waiting for each to respond or \
+                 be marked Down",
                 join(of, ", ")
             )
         }
@@ -241,42 +263,45 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
             format!("election in progress: waiting for {} to vote or be marked Down", join(from, ", "))
         }
         Waiting::Frozen(others) if others.is_empty() => {
-            "this member's daemon froze, and makes no changes until it has up-to-date information about \
-             the other members"
+            "this member's daemon process was suspended (for example by CPU starvation or a paused VM), so \
+             it makes no changes until it has up-to-date information about the other members"
                 .into()
         }
         Waiting::Frozen(others) => format!(
-            "this member's daemon froze, and makes no changes until these members confirm that it is \
-             still the leader: {}",
+            "this member's daemon process was suspended (for example by CPU starvation or a paused VM), so \
+             it makes no changes until these members confirm that it is still the leader: {}",
             join(others, ", ")
         ),
         Waiting::Predecessors => {
-            "elected leader; waiting for spec.election.stopGrace to expire, because the previous \
-             leader's payload may still be running"
+            "this member was elected leader, and waits for spec.election.stopGrace to expire before it \
+             starts the payload, because the previous leader's payload may still be running"
                 .into()
         }
         Waiting::Lease => {
-            "elected leader; waiting for a majority of the voters to renew the leader lease".into()
+            "this member was elected leader, and waits for a majority of the voters to renew its leader \
+             lease before it starts the payload"
+                .into()
         }
         Waiting::OwnLead => stored("leadership"),
         Waiting::Serving(_) => "waiting for the payload to have enough available pods".into(),
         Waiting::Unready(because) => {
             format!(
-                "the payload did not become ready in time, but this member remains the leader: {}",
+                "the payload did not become ready in time, but this member remains the leader because {}",
                 switchover(because)
             )
         }
         Waiting::NoCandidate(because) => {
             format!(
-                "this member is drained or has spec.candidate set to false, but remains the leader: {}",
+                "this member is drained or has spec.candidate set to false, but remains the leader because \
+                 {}",
                 switchover(because)
             )
         }
         Waiting::Stuck(object) => {
             format!("{object} is stuck terminating: check what its finalizers are waiting for")
         }
-        Waiting::OwnStop => stored("decision to stop"),
-        Waiting::Deleting(reason) => format!("deleting this member's payload ({})", reason.as_str()),
+        Waiting::OwnStop => stored("decision to stop the payload"),
+        Waiting::Deleting(reason) => format!("deleting this member's payload because {}", resign(*reason)),
         Waiting::FoundingByOthers => "none of the reachable members is the leader: waiting for a member \
             with spec.ready set to true to bootstrap the fleet"
             .into(),
@@ -361,7 +386,11 @@ mod tests {
             (Waiting::VoterRecords(both.clone()), "the records of paris, york or an administrator admits it"),
             (Waiting::Founding, "after 6s this member bootstraps the fleet alone"),
             (Waiting::FleetUnreachable, "see the Joined condition"),
-            (Waiting::OwnStop, "waiting for the API server to save this member's decision to stop"),
+            (
+                Waiting::OwnStop,
+                "waiting for the API server to save this member's decision to stop the \
+                payload",
+            ),
             (
                 Waiting::Majority { needed: 2, voters: 3, missing: both },
                 "2 of 3 voters and is still waiting for paris",

@@ -196,8 +196,9 @@ fn address(
         return Err(stalled(
             "ServiceMissing",
             format!(
-                "spec.serviceRef: {watched} does not exist: create it (kubectl expose deployment … \
-                 --type=LoadBalancer --name={}), or set spec.serviceAddress instead; {meanwhile}",
+                "spec.serviceRef: {watched} does not exist: create it for the daemon's pods (kubectl \
+                 expose deployment … --type=LoadBalancer --name={}), or set spec.serviceAddress instead; \
+                 {meanwhile}",
                 watched.name
             ),
         ));

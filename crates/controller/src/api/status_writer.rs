@@ -99,7 +99,7 @@ pub(crate) enum WriteError {
     #[error("the API server dropped {}: the MultiCluster CRD is older than this daemon", .0.join(", "))]
     Dropped(Vec<String>),
     /// An operator removed the record: nothing of the old one is written again.
-    #[error("this member's voting record was removed from its status, so it is restarting without one")]
+    #[error("this member's saved votes were removed from its status, so it is restarting without them")]
     Forgotten,
 }
 
@@ -514,7 +514,10 @@ impl StatusWriter {
         }
         self.learn(object);
         if self.recall.judge(&self.server) == Judgement::Forgotten {
-            warn!("this member's voting record was removed from its status; restarting without one");
+            warn!(
+                "this member's saved votes were removed from its status; it restarts and fetches the \
+                election state from the other members"
+            );
             self.recall.learnt(memory::of(&self.server));
             self.recall.note(|kept| kept.forgotten += 1);
             self.forgotten = self.began.is_some();

@@ -77,12 +77,17 @@ fn without_peers(settings: &Settings) -> Condition {
     let Settings { callsign, port, seeds, .. } = settings;
     let is_default = i64::from(*port) == DEFAULT_PORT;
     if is_default || seeds.iter().any(|seed| seed.port() == *port) {
-        let message = format!("no peer has a member of fleet {callsign} yet; peers: {}", names(seeds));
+        let message = format!(
+            "no peer has a member of fleet {callsign} yet, so this member is alone \
+            (peers asked: {})",
+            names(seeds)
+        );
         return Condition::new(ConditionType::Joined, true, "Alone", message);
     }
     let message = format!(
-        "no peer has a member of fleet {callsign} at {}, and spec.port is {port}. Remove spec.port in \
-         every cluster, or set spec.serviceAddress and spec.fleet to addresses that reach that port",
+        "no peer has a member of fleet {callsign} at {}, possibly because this MultiCluster uses another \
+         port (spec.port is {port}). Remove spec.port in every cluster, or set spec.serviceAddress and \
+         spec.fleet to addresses that reach port {port}",
         names(seeds)
     );
     Condition::new(ConditionType::Joined, false, "NoSeedAnswers", message)
@@ -109,8 +114,8 @@ pub(crate) fn leading(view: &View<'_>) -> Condition {
     let since = view.leader_since.map(|at| format!(" since {}", clock(at))).unwrap_or_default();
     let interrupted = match snapshot.interrupted {
         true => {
-            "; its daemon has since frozen or restarted, so it will step down if another member took \
-            over in the meantime"
+            "; its daemon has since been restarted or suspended (for example by CPU starvation), so it \
+             will step down if another member took over in the meantime"
         }
         false => "",
     };
@@ -158,14 +163,16 @@ pub(crate) fn paused_fleet(view: &View<'_>) -> Option<Condition> {
     let snapshot = view.snapshot?;
     let pause = snapshot.config.pause.as_ref()?;
     let since = i64::try_from(pause.since_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    let since = since.map(|at| format!(" since {}", at.strftime("%Y-%m-%d %H:%M:%SZ"))).unwrap_or_default();
+    let since = since.map(|at| format!(" at {}", at.strftime("%Y-%m-%d %H:%M:%SZ"))).unwrap_or_default();
     let missing = match snapshot.config_missing.as_slice() {
         [] => String::new(),
-        missing => format!("; the pause is not yet saved by {}", names(missing)),
+        missing => {
+            format!(". The pause is not yet saved by {}, so it is not in effect there", names(missing))
+        }
     };
     let message = format!(
         "an administrator paused the fleet{since} ({}), so automatic failover and failback are \
-         off{missing}. To turn them back on: flagship resume",
+         off{missing}. To end the pause: flagship resume",
         pause.reason
     );
     Some(Condition::new(ConditionType::Paused, true, "Operator", message))

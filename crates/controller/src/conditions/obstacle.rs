@@ -139,8 +139,8 @@ fn refused_here(view: &View<'_>) -> Option<Obstacle> {
     let message = match refusal.reason {
         RefusalReason::ForeignAuthority => format!(
             "{who} tried to connect with a certificate from a different CA. All members of a fleet must \
-             share one CA, and each run of pki init creates a new one. If it should be a member, see the \
-             conditions of its MultiCluster for the fix"
+             share one CA, and each run of pki init creates a new one. If that peer should be a member, \
+             see the conditions of its MultiCluster for the fix"
         ),
         RefusalReason::ProxyProtocol => format!(
             "{}. Disable the PROXY protocol on the load balancer in front of this member, because \
@@ -202,7 +202,13 @@ fn right_port(view: &View<'_>, settings: &Settings, wrong: &PeerAddress) -> Advi
             view.commands.patch(&json!({"fleet": seeds.map(ToString::to_string).collect::<Vec<_>>()}))
         });
     match patch.filter(|patch| patch.len() <= MAX_COMMAND_BYTES) {
-        Some(patch) => Advice::new(format!("If that member's spec.port is also {port}"), patch),
+        Some(patch) => Advice::new(
+            format!(
+                "If that member's spec.port is also {port}, correct its address \
+            in spec.fleet"
+            ),
+            patch,
+        ),
         None => {
             Advice::new("Compare the address with that member's address and spec.port", view.commands.check())
         }

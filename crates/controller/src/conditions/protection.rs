@@ -242,7 +242,7 @@ fn remedy(snapshot: &Snapshot) -> String {
         previous leader";
     let unfenced = unfenced(snapshot);
     match unfenced.len() < others_that_may_lead(snapshot).count() {
-        true => format!("{remedy}; it is missing on {}", names(&unfenced)),
+        true => format!("{remedy}; that hook is missing on {}", names(&unfenced)),
         false => remedy.to_owned(),
     }
 }
@@ -283,13 +283,14 @@ pub(crate) fn fenced(fence: &Fence) -> Option<Condition> {
             Some(Condition::new(which, false, "NotYet", "creating the ValidatingAdmissionPolicy for fencing"))
         }
         Fence::Up { tells_processes: true } => {
-            let message = "the API server rejects payload writes from an older term, and from any daemon \
-                replica other than this member's active one";
+            let message = "fencing is active: the API server rejects payload writes from a former leader \
+                (an older election term), and from any daemon replica other than this member's active one";
             Some(Condition::new(which, true, "AdmissionPolicy", message))
         }
         Fence::Up { tells_processes: false } => {
-            let message = "the API server rejects payload writes from an older term. It cannot tell this \
-                member's daemon replicas apart, because the daemon's token is not bound to a pod";
+            let message = "fencing is active: the API server rejects payload writes from a former leader \
+                (an older election term). It cannot tell this member's daemon replicas apart, because the \
+                daemon's token is not bound to a pod";
             Some(Condition::new(which, true, "TermOnly", message))
         }
         Fence::Missing { reason, message } => Some(Condition::new(which, false, reason, message.clone())),
@@ -322,7 +323,7 @@ pub(crate) fn config_in_force(view: &View<'_>) -> Condition {
         [] => Condition::new(which, true, "Equal", equal),
         missing => {
             let missing = names(missing);
-            let message = format!("{equal}; not yet saved by {missing}{warning}");
+            let message = format!("{equal}, but they are not yet saved by {missing}{warning}");
             Condition::new(which, true, "NotStoredByAll", message)
         }
     }

@@ -111,10 +111,12 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
         });
     }
     match (&view.progress.activity, view.snapshot.map(|snapshot| snapshot.role)) {
-        (Activity::Deleting(Some(waiting)), _) => Some(going("Deleting", format!("waiting for {waiting}"))),
+        (Activity::Deleting(Some(waiting)), _) => {
+            Some(going("Deleting", format!("deleting the payload; waiting for {waiting}")))
+        }
         (Activity::Deleting(None), _) => Some(going("Deleting", "deleting the payload".into())),
         (_, None | Some(Role::Joining)) => {
-            let also = unlocated.map(|trouble| format!("; {}", trouble.message)).unwrap_or_default();
+            let also = unlocated.map(|trouble| format!(". Also, {}", trouble.message)).unwrap_or_default();
             Some(going("Joining", format!("{}{also}", view.waiting())))
         }
         (_, Some(Role::Candidate)) => Some(going("Electing", view.waiting())),
@@ -139,14 +141,16 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
 /// Reconciling of a leader whose payload is not ready.
 fn not_ready(view: &View<'_>) -> Condition {
     let serving = &view.progress.serving;
-    let waiting = view.progress.not_ready.as_deref().unwrap_or("the payload");
+    let waiting = view.progress.not_ready.as_deref().unwrap_or("no details are known yet");
     let stays = view.snapshot.and_then(|snapshot| snapshot.waiting_for.as_ref());
     let (reason, message) = match stays.filter(|stays| !matches!(stays, Waiting::Serving(_))) {
-        Some(stays) => (NOT_READY_IN_TIME, format!("{}; not ready: {waiting}", reasons::waiting(stays))),
+        Some(stays) => {
+            (NOT_READY_IN_TIME, format!("{}. The payload is not ready: {waiting}", reasons::waiting(stays)))
+        }
         None if serving.overdue => {
             (NOT_READY_IN_TIME, format!("timed out waiting for the payload to become ready: {waiting}"))
         }
-        None => ("Progressing", format!("not ready yet: {waiting}")),
+        None => ("Progressing", format!("the payload is not ready yet: {waiting}")),
     };
     Condition::new(ConditionType::Reconciling, true, reason, message)
 }
@@ -273,7 +277,12 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
         );
     }
     if let (true, Some(suspended)) = (view.leads(), view.suspended()) {
-        return Condition::new(which, left > 0, "Suspended", format!("{suspended}; {}", objects(left)));
+        return Condition::new(
+            which,
+            left > 0,
+            "Suspended",
+            format!("{suspended}. The payload has {} here", objects(left)),
+        );
     }
     match (view.leads(), progress.applied) {
         (true, _) if let Some(outdated) = view.outdated() => {
@@ -292,7 +301,11 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
             Condition::new(which, false, "NotYet", message)
         }
         (false, _) if left > 0 => {
-            let message = format!("{} left in this cluster from when it was the leader", objects(left));
+            let message = format!(
+                "this member is no longer the leader, but its payload still has {} in \
+                this cluster",
+                objects(left)
+            );
             Condition::new(which, false, "LeftBehind", message)
         }
         (false, _) => Condition::new(

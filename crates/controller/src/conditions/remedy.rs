@@ -26,7 +26,16 @@ pub(crate) fn append(view: &View<'_>, mut condition: Condition) -> Condition {
                     condition.message.push_str(&refused);
                     None
                 }
-                None => election(view, snapshot),
+                None => {
+                    let advice = election(view, snapshot);
+                    // These two messages do not say what the advice is for.
+                    if advice.is_some()
+                        && matches!(condition.reason.as_str(), "GateClosed" | "FailedAsLeader")
+                    {
+                        condition.message.push_str(&format!(". Also, {}", view.waiting()));
+                    }
+                    advice
+                }
             }
         }
         "Suspended" if snapshot.leader.is_none() || (view.leads() && view.progress.inventory.is_empty()) => {
@@ -58,11 +67,14 @@ fn election(view: &View<'_>, snapshot: &Snapshot) -> Option<Advice> {
     let patch = |spec| view.commands.patch(&spec);
     match snapshot.waiting_for.as_ref()? {
         Waiting::VoterRecords(_) => Some(Advice::new(
-            "If those members are permanently lost",
+            "If the members that it waits for are permanently lost, let it vote without them",
             format!("flagship fleet admit {} --reason 'voters lost'", view.member),
         )),
         Waiting::Majority { .. } | Waiting::Unfenced(_) => force_lead(snapshot),
-        Waiting::NobodyLeads => Some(Advice::new("To make it eligible", patch(json!({"candidate": true})))),
+        Waiting::NobodyLeads => Some(Advice::new(
+            "If its spec.candidate is false, set it to true",
+            patch(json!({"candidate": true})),
+        )),
         Waiting::FoundingByOthers => Some(Advice::new(
             "If no member sets spec.ready, set it on only one member",
             patch(json!({"ready": true})),
@@ -77,7 +89,10 @@ fn force_lead(snapshot: &Snapshot) -> Option<Advice> {
     absent.clone().find(|member| member.state == State::Down)?;
     let absent = absent.map(|member| member.name.as_str()).collect::<Vec<_>>().join(",");
     Some(Advice::new(
-        format!("As a last resort, after permanently stopping {absent} and any payload running there"),
+        format!(
+            "As a last resort, force this member to lead, but only after permanently stopping {absent} \
+            and any payload running there"
+        ),
         format!(
             "flagship fleet force-lead --to {} --above-term {} --i-have-stopped {absent} --reason 'members lost'",
             snapshot.member, snapshot.term
@@ -99,10 +114,10 @@ fn failed_stop(view: &View<'_>) -> Advice {
                 word(&id.namespace)
             ),
         ),
-        None => Advice::new(
-            "If RBAC permissions are missing, this shows how to grant them",
-            view.commands.check(),
-        ),
+        None if error.contains("RBAC") => {
+            Advice::new("To see how to grant the missing RBAC permissions", view.commands.check())
+        }
+        None => Advice::new("If this persists, look for the cause", view.commands.check()),
     }
 }
 

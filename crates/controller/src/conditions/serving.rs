@@ -139,7 +139,7 @@ fn countdown(view: &View<'_>) -> String {
             let at = clock(wall_time(view, *until));
             format!(
                 "Unless the payload becomes available, it fails over to a healthy standby within {left}, \
-                 at {at}. The preflight checks must pass first"
+                 at {at}, provided that the standby confirms that it can run the payload"
             )
         }
         _ if view.settings.is_some_and(|settings| settings.health.promote_timeout.is_none()) => {

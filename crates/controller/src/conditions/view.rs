@@ -114,7 +114,7 @@ impl View<'_> {
 
     /// What the member waits for.
     pub(crate) fn waiting(&self) -> String {
-        let Some(snapshot) = self.snapshot else { return "starting".into() };
+        let Some(snapshot) = self.snapshot else { return "this member is starting".into() };
         snapshot
             .waiting_for
             .as_ref()

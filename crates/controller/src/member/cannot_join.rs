@@ -63,7 +63,10 @@ pub(crate) fn suggest_cluster_identity(stall: &mut Stall, error: &JoinError, cal
     if let Some(relative) = relative.ok().filter(|_| error.is_about_certificates()) {
         add_remark(
             &mut stall.message,
-            &format!(". To use the cluster's identity instead, set spec.callsign to {relative}"),
+            &format!(
+                ". To use the daemon's cluster-wide certificate instead, set spec.callsign to \
+                {relative}"
+            ),
         );
     }
 }

@@ -44,8 +44,8 @@ impl Session {
         let until = Instant::now() + FAREWELL;
         let Ok(joined) = tokio::time::timeout_at(until, self.join_to_release()).await else {
             warn!(
-                "cannot rejoin the fleet to release leadership before shutdown; the other members will \
-                wait until this one times out"
+                "cannot rejoin the fleet to release leadership before shutdown; the other members take \
+                 over only after they have marked this member Down"
             );
             return Ok(());
         };
@@ -58,8 +58,8 @@ impl Session {
             Ok(_) => Outcome::Departed(Why::Shutdown),
             Err(_) => {
                 warn!(
-                    "timed out waiting for another member to take over before shutdown; the next daemon \
-                    process will announce the release again"
+                    "timed out waiting for another member to take over before shutdown; when the daemon \
+                     restarts, it tells the other members again that it has stepped down"
                 );
                 Outcome::Departed(Why::Shutdown)
             }

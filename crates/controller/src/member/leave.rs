@@ -147,7 +147,7 @@ impl Session {
         match removed {
             Ok(()) => Some(End::Removed),
             Err(error) => {
-                let note = format!("cannot clean up this member's remaining objects: {error}; retrying");
+                let note = format!("cannot finish deleting this MultiCluster yet: {error}; retrying");
                 self.history.tell(Happening::warning("RemovalFailed", note).event_only());
                 self.wait(MAX_RETRY).await
             }
@@ -282,8 +282,8 @@ impl Session {
         let why =
             if self.copy_finds_payload() { "clusterctl move" } else { "spec.apply.deletionPolicy: Orphan" };
         let note = format!(
-            "the payload is left in place ({}, {why}); a new MultiCluster with the same namespace and \
-             name will adopt it",
+            "this MultiCluster is being deleted, but its payload ({}) is left in place because of {why}. A \
+             new MultiCluster with the same namespace and name will adopt it",
             objects(left)
         );
         info!(objects = left, "removing the MultiCluster and leaving its payload in place");

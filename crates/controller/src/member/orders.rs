@@ -125,12 +125,19 @@ impl Session {
                 node.tell(Command::Election(ElectionInput::Admit(who.clone()))).await;
                 Happening::normal(
                     "Admitted",
-                    format!("an administrator admitted {who} as a voter without a voting record: {reason}"),
+                    format!(
+                        "an administrator admitted {who} as a voter although it has no record of its \
+                        earlier votes ({reason})"
+                    ),
                 )
             }
             Ok(Asked::ByRank { member: who, .. }) if *who != self.identity.member => Happening::warning(
                 "CommandRefused",
-                format!("annotation {} must be set on the MultiCluster of {who}", annotation.key),
+                format!(
+                    "annotation {} was rejected: it names {who}, so it must be set on the MultiCluster \
+                    of {who}",
+                    annotation.key
+                ),
             ),
             Ok(Asked::ByRank { reason, .. }) => {
                 node.tell(Command::Election(ElectionInput::ByRank)).await;
@@ -141,8 +148,8 @@ impl Session {
             }
             Ok(Asked::Forget { member: who, reason }) if *who == self.identity.member => {
                 let note = format!(
-                    "{who} cannot remove itself from the fleet with `fleet forget` \
-                    ({reason}): to leave the fleet, delete its MultiCluster, which also stops its payload"
+                    "the command to forget {who} ({reason}) was rejected: a member cannot remove itself. \
+                     To take {who} out of the fleet, delete its MultiCluster, which also stops its payload"
                 );
                 Happening::warning("CommandRefused", note)
             }

@@ -103,8 +103,8 @@ impl PrepareError {
 fn record_remedy(namespace: &str, name: &str) -> String {
     format!(
         "This member stays out of its fleet until that is fixed, because it cannot vote or lead safely. \
-         Correct the value (other members have an identical status.configuration at the same version), \
-         or clear this member's voting record so that it fetches the records of the others: kubectl \
+         Correct the value (other members have an identical status.configuration at the same version), or \
+         clear this member's election state so that it fetches the state from the other members: kubectl \
          patch multicluster {name} --namespace {namespace} --subresource=status --type=merge --patch \
          '{FORGET_RECORD}'"
     )
@@ -121,9 +121,9 @@ const FORGET_RECORD: &str = r#"{"status":{"configuration":null,"replacedConfigur
 /// How the daemon gets what it needs for payloads in a namespace.
 pub(crate) fn payload_rights(namespace: &str, refusal: &str) -> String {
     format!(
-        "The ClusterRole edit covers the common kinds (for others, see deploy/extra/payload-kinds.yaml). \
-         To grant it: kubectl create rolebinding kube-vip-multi-cluster-payloads --namespace {namespace} \
-         --clusterrole=edit {}",
+        "The built-in ClusterRole named edit covers the common kinds (for others, see \
+         deploy/extra/payload-kinds.yaml). To grant it: kubectl create rolebinding \
+         kube-vip-multi-cluster-payloads --namespace {namespace} --clusterrole=edit {}",
         subject(refusal)
     )
 }

@@ -44,8 +44,8 @@ impl Session {
             false => {}
         }
         if kept.forgotten > told.forgotten {
-            let note = "this member's voting record was removed from its status; it restarts without one \
-                and fetches the records of the other members";
+            let note = "this member's saved votes were removed from its status; it restarts and fetches \
+                the election state from the other members";
             self.history.tell(Happening::warning("RecordForgotten", note));
         }
         kept.forgotten > told.forgotten

@@ -85,7 +85,7 @@ impl Session {
                     "this MultiCluster is still marked as a duplicate (another {holder} used callsign \
                     {callsign} earlier)"
                 ),
-                "make sure that nothing else still uses it",
+                "make sure that nothing else still uses the callsign",
             ),
         };
         let release = match is_annotated {
@@ -96,8 +96,8 @@ impl Session {
             false => String::new(),
         };
         format!(
-            "{cause}, so this MultiCluster does not join the fleet. A different application needs its \
-             own spec.callsign. To move that fleet to this {holder}, {condition}{release}"
+            "{cause}, so this MultiCluster does not join the fleet. A different application needs its own \
+             spec.callsign. To use the callsign in this {holder} instead, {condition}{release}"
         )
     }
 }

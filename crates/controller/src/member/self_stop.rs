@@ -181,7 +181,10 @@ impl Session {
                     warn!(%term, "timed out recording the stop in the status; stopping the payload anyway");
                 }
             }
-            let note = format!("stopping the payload: {because} (Quorum mode)");
+            let note = format!(
+                "stopping the payload: {because}. In Quorum mode it must stop before \
+                another cluster starts it"
+            );
             self.history
                 .tell(Happening::warning("PayloadUnleased", note).under(term).throttled("unleased".into()));
         }

@@ -193,8 +193,9 @@ impl Session {
         let Some(status) = &self.status else { return };
         match tokio::time::timeout(FLUSH_TIMEOUT, status.flush()).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => debug!(%error, "cannot write the final status"),
-            Err(_) => debug!("timed out writing the final status"),
+            Ok(Err(error)) => debug!(%error, "cannot update the MultiCluster status, so it may be out of \
+                date"),
+            Err(_) => debug!("timed out updating the MultiCluster status, so it may be out of date"),
         }
     }
 
@@ -206,8 +207,8 @@ impl Session {
         if left > 0 {
             let left = objects(left);
             let remark = format!(
-                "; meanwhile the payload in this cluster ({left}) is left running, and another \
-                    member may start a second copy"
+                ". Meanwhile the payload in this cluster ({left}) is left running, and another member may \
+                 start a second copy"
             );
             add_remark(&mut stall.message, &remark);
         }

@@ -28,12 +28,13 @@ impl Session {
         let cluster = self.payload_cluster();
         let search = Box::pin(discovery::search(&self.context, &cluster, &object, &owner, &stored));
         let Ok((found, error)) = tokio::time::timeout(limit, search).await else {
-            warn!("listing the payload's objects is slow; using the stored inventory");
+            warn!("listing the payload's objects is slow; using the list saved in status.inventory instead");
             return (stored, assumed);
         };
         let (inventory, term) = discovery::merge(status, found.leftovers, found.term);
         let Some(error) = error else { return (inventory, term) };
-        warn!(%error, "cannot list all of the payload's objects; using the stored inventory");
+        warn!(%error, "cannot list all of the payload's objects; using the list saved in status.inventory \
+            instead");
         (inventory, term.or(assumed))
     }
 }

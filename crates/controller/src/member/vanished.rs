@@ -105,7 +105,10 @@ impl Session {
         loop {
             let current = current(&self.api, &self.caller, &self.identity.name).await;
             if current.as_ref().is_some_and(|new| new.uid() == last.uid() || adopts(new, last)) {
-                info!("a MultiCluster with this name exists and adopts the payload");
+                info!(
+                    "the deleted MultiCluster exists again and adopts its payload, so the daemon no \
+                    longer tries to stop the payload"
+                );
                 // In case the watch has lost sight of it.
                 return self.context.relist.request();
             }
@@ -124,8 +127,8 @@ impl Session {
     }
 
     async fn stop_round(&mut self, status: &MultiClusterStatus, tracker: &Tracker) -> Result<(), String> {
-        let note = "the MultiCluster was deleted without its finalizer, which left its payload running. \
-            Another member will start the payload, so the daemon is stopping this copy";
+        let note = "the MultiCluster was force-deleted (its finalizer was removed), which left its payload \
+            running. Another member will start the payload, so the daemon is stopping this copy";
         self.history.tell(Happening::warning("PayloadUnleased", note).throttled("vanished".into()));
         let pods = Promised::of(status).map(|promised| self.pods_left(promised.stop_grace));
         let (cluster, owner) = (self.payload_cluster(), self.identity.owner());
