@@ -415,7 +415,7 @@ mod tests {
         );
         assert!(
             note(ascended(AscentReason::Founding, None, phases))
-                .contains("(Founded): the fleet had no leader before")
+                .contains("because the fleet had no leader before")
         );
     }
 

@@ -364,7 +364,7 @@ pub(crate) fn join(names: &[MemberName], with: &str) -> String {
 mod tests {
     use std::time::Duration;
 
-    use flagship_node::{NotNow, ResignReason};
+    use flagship_node::NotNow;
     use flagship_types::Term;
 
     use super::*;
@@ -383,7 +383,11 @@ mod tests {
                 Waiting::Resuming(both.clone()),
                 "still is: waiting for paris, york to respond or be marked Down",
             ),
-            (Waiting::VoterRecords(both.clone()), "the records of paris, york or an administrator admits it"),
+            (
+                Waiting::VoterRecords(both.clone()),
+                "the election state from paris, york or an administrator \
+                admits it",
+            ),
             (Waiting::Founding, "after 6s this member bootstraps the fleet alone"),
             (Waiting::FleetUnreachable, "see the Joined condition"),
             (
@@ -396,7 +400,11 @@ mod tests {
                 "2 of 3 voters and is still waiting for paris",
             ),
             (Waiting::Unready(gate), "york has a failing health gate"),
-            (Waiting::Deleting(ResignReason::LeaseLost), "deleting this member's payload (LeaseLost)"),
+            (
+                Waiting::Deleting(ResignReason::LeaseLost),
+                "deleting this member's payload because a \
+                majority of the voters did not renew",
+            ),
             (
                 refused(0),
                 "york refused to hand over leadership: failback is Manual; retrying within a minute",

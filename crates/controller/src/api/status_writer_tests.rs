@@ -389,7 +389,7 @@ async fn a_record_that_was_removed_is_not_written_again() {
         }
     }
     let again = status.store(&fleet()).persist(&record(8)).await;
-    assert!(again.unwrap_err().to_string().contains("voting record was removed"));
+    assert!(again.unwrap_err().to_string().contains("saved votes were removed"));
     assert_eq!(status.recall.kept().forgotten, 1);
     let start = status.begin().await.unwrap();
     assert_eq!((start.status.vote, start.status.term), (None, None));

@@ -107,7 +107,7 @@ fn a_hook_protects_whom_every_possible_successor_fences_off() {
         vec![member("sheffield", false), witness()],
         "give every other member a spec.hooks.beforePromote hook",
     );
-    let paris_would = "; it is missing on paris";
+    let paris_would = "; that hook is missing on paris";
     unprotected(vec![member("sheffield", true), witness(), member("paris", false)], paris_would);
     // As of one that ended: what it said last was that it gives the lead away.
     let down = MemberSnapshot { state: State::Down, candidate: false, ..member("paris", false) };

@@ -480,8 +480,9 @@ fn a_paused_fleet_is_shown_by_every_member_with_who_has_yet_to_store_it() {
     assert_eq!(paused.status, Some(true));
     assert_eq!(
         paused.message,
-        "an administrator paused the fleet since 2026-01-02 12:03:11Z (network work), so automatic failover and \
-         failback are off; the pause is not yet saved by paris. To turn them back on: flagship resume"
+        "an administrator paused the fleet at 2026-01-02 12:03:11Z (network work), so automatic failover \
+         and failback are off. The pause is not yet saved by paris, so it is not in effect there. To end \
+         the pause: flagship resume"
     );
     assert_eq!(picture.status.configuration_missing, ["paris"]);
     let mut standby = standby();
