@@ -80,7 +80,9 @@ fn the_tutorial_can_be_pasted_and_leaves_nothing() {
         // Brings the loopback interface up.
         Harness::open(home.path(), Mode::Namespaces)?;
         let said = paste(&page("docs/tutorial.md")?, home.path()).await?;
-        for words in ["(Switchover)", "PAUSED", "SplitBrainProtected=False", "No resources found"] {
+        for words in
+            ["requested a switchover from", "PAUSED", "SplitBrainProtected=False", "No resources found"]
+        {
             ensure!(said.contains(words), "{said}\nthe reader never sees {words:?}");
         }
         ensure!(!home.path().join("flagship-tutorial").exists(), "its directory is left");

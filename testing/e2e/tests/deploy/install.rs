@@ -20,8 +20,12 @@ fn the_manual_leads_from_nothing_to_a_failover_and_back_to_nothing() {
                 script += &manual("install.md", &format!("{step}. "))?;
             }
             with_kubelets(shell, async {
-                let words =
-                    ["newyork reaches sheffield", "sheffield reaches newyork", "Protected", "(Switchover)"];
+                let words = [
+                    "newyork reaches sheffield",
+                    "sheffield reaches newyork",
+                    "Protected",
+                    "requested a switchover from",
+                ];
                 eprintln!("{}", shell.says(&script, &words).await?);
                 Ok(())
             })

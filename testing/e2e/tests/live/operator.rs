@@ -43,7 +43,7 @@ fn a_switchover_moves_the_lead_to_the_named_member_and_it_stays_there() {
         world.nothing_moves("sheffield", &before, secs(3)).await?;
         let asked = Instant::now();
         let said = flagship(world, &["switchover", "--to", "newyork", "--reason", "maintenance"])?;
-        ensure!(said.contains("newyork is ready") && said.contains("(Switchover)"), "{said}");
+        ensure!(said.contains("newyork is ready") && said.contains("requested a switchover from"), "{said}");
         newyork.wait_leading(MINUTE).await?;
         sheffield.wait_gone(MINUTE).await?;
         world.no_overlap(asked)?;

@@ -110,11 +110,14 @@ fn a_leader_that_is_cut_off_ends_its_pods_within_the_stop_grace() {
 
         // It says why, though nobody but its own cluster can read it.
         let stopping = said(sheffield, "Stopping").context("no stop in the history")?;
-        ensure!(stopping.contains("LeaseLost") && stopping.contains("majority of the voters"), "{stopping}");
+        ensure!(
+            stopping.contains("majority of the voters did not renew this member's leader lease"),
+            "{stopping}"
+        );
         ensure!(*sheffield.state().status("sheffield", "leading") == Value::Bool(false), "it still leads");
         world.condition("sheffield", "Leading", "False", "voters").await?;
         let elected = said(newyork, "Elected").context("no election in the history")?;
-        ensure!(elected.contains("(Silence)"), "{elected}");
+        ensure!(elected.contains("because sheffield became unreachable"), "{elected}");
 
         world.fleet.heal().await?;
         sheffield.wait_leading(MINUTE).await?;
