@@ -103,6 +103,7 @@ fn force_lead(snapshot: &Snapshot) -> Option<Advice> {
 /// Suggests only the delete that the daemon itself sent: another object may be held back to protect its data.
 fn failed_stop(view: &View<'_>) -> Advice {
     let error = view.progress.error.as_deref().unwrap_or_default();
+    let error = error.strip_prefix("cannot ").unwrap_or(error);
     let ids = Inventory::from_status(&view.progress.inventory).ids();
     match ids.iter().find(|id| !id.namespace.is_empty() && error.starts_with(&format!("delete {id}: "))) {
         Some(id) => Advice::new(
@@ -144,7 +145,7 @@ mod tests {
         let mut hooked = Scene::new(snapshot(), Progress::default());
         hooked.progress.hooks.insert(HookPoint::BeforePromote, "refused".into());
         let mut refused = Scene::new(Snapshot { role: Role::Stopping, ..snapshot() }, running());
-        refused.progress.error = Some("delete Deployment default/web: denied (403)".into());
+        refused.progress.error = Some("cannot delete Deployment default/web: denied (403)".into());
         for (scene, command) in [
             (leaderless(Role::Candidate, majority(), State::Down), force),
             (leaderless(Role::Standby, Waiting::Unfenced(york()), State::Down), force),
