@@ -15,7 +15,10 @@ const WATCHER: &str = "kube_runtime::watcher";
 /// Sets up logging to standard error. The result is to be kept until the process ends.
 pub(crate) fn init(format: LogFormat, level: &str) -> Result<Counting, String> {
     let filter = EnvFilter::try_new(level).map_err(|error| {
-        format!("--log-level {level:?}: {error}; expected a level such as info, or directives such as info,flagship_node=debug")
+        format!(
+            "--log-level {level:?} is not valid ({error}). Use a level such as info, optionally with \
+            per-module levels, as in info,flagship_node=debug"
+        )
     })?;
     let once = filter_fn(|event| event.target() != WATCHER || *event.level() != Level::WARN);
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);

@@ -46,7 +46,7 @@ impl Repeats {
             all.iter_mut().map(|((text, _), times)| (text.clone(), std::mem::take(times))).collect()
         };
         for (text, times) in counts {
-            warn!(times, "repeated: {text}");
+            warn!(times, "an earlier warning was repeated since it was last logged: {text}");
         }
     }
 }

@@ -68,12 +68,13 @@ async fn receive(transport: Transport, name: MemberName, listen: Listen, intake:
             Err(error) if error.to_string() == logged => {}
             Err(error) => {
                 logged = error.to_string();
-                error!("cannot accept fleets yet: {logged}; retrying");
+                error!("the witness cannot accept connections from clusters yet: {logged}; retrying");
             }
         }
         tokio::time::sleep(RELOAD_INTERVAL).await;
     };
-    info!(%name, local = %reception.local(), "accepting fleets from trusted clusters");
+    info!(%name, local = %reception.local(), "listening for trusted clusters that ask this witness to \
+        vote in their fleets");
     std::future::pending::<()>().await;
 }
 

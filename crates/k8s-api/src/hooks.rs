@@ -216,8 +216,11 @@ fn check_url(url: &str) -> Result<(), &'static str> {
     if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
         return Err("must not contain a user name: authenticate with secretRef instead");
     }
-    if url.len() > MAX_URL_BYTES || url.contains('#') {
-        return Err("is too long, or contains a fragment (#)");
+    if url.len() > MAX_URL_BYTES {
+        return Err("is too long: at most 2048 bytes are allowed");
+    }
+    if url.contains('#') {
+        return Err("must not contain a fragment (#)");
     }
     Ok(())
 }

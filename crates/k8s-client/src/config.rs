@@ -36,7 +36,9 @@ pub(crate) fn describe(error: &KubeconfigError) -> String {
     let data = |field: &str, error: &LoadDataError| match error {
         LoadDataError::DecodeBase64(_) => format!("{field}-data is not valid base64"),
         LoadDataError::ReadFile(error, _) => format!("cannot read the file in {field}: {error}"),
-        LoadDataError::NoBase64DataOrFile => format!("the user has neither {field} nor {field}-data"),
+        LoadDataError::NoBase64DataOrFile => {
+            format!("the kubeconfig's user has neither {field} nor {field}-data")
+        }
     };
     match error {
         KubeconfigError::CurrentContextNotSet => "current-context is not set".into(),
@@ -44,7 +46,7 @@ pub(crate) fn describe(error: &KubeconfigError) -> String {
         KubeconfigError::LoadClusterOfContext(name) => {
             format!("the context's cluster {name:?} is not defined")
         }
-        KubeconfigError::MissingClusterUrl => "the cluster has no server".into(),
+        KubeconfigError::MissingClusterUrl => "the cluster has no server URL in the kubeconfig".into(),
         KubeconfigError::ParseClusterUrl(_) => {
             "the cluster's server is not a valid URL: use https://HOST:PORT".into()
         }

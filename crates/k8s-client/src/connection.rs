@@ -76,7 +76,9 @@ fn setup_error(error: &kube::Error) -> String {
         kube::Error::RustlsTls(Tls::InvalidServerName(_)) => {
             "tls-server-name is not a host name or IP address"
         }
-        kube::Error::HttpError(_) => "as, as-uid, as-groups or as-user-extra contains a control character",
+        kube::Error::HttpError(_) => {
+            "an impersonation field (as, as-uid, as-groups or as-user-extra) contains a control character"
+        }
         error => return with_causes(error),
     };
     text.into()

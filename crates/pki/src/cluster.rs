@@ -41,8 +41,8 @@ impl ClusterAuthority {
         let own = signer_of(&trusted, &key, &file)?;
         let domain = |uri: &String| TrustDomain::new(uri.strip_prefix("spiffe://")?).ok();
         let Some(trust_domain) = uris_of(&own).iter().flatten().find_map(domain) else {
-            let problem =
-                "not a CA for cluster identities: use the directory that flagship pki init-clusters created";
+            let problem = "not a CA for per-cluster certificates: use the directory that flagship pki \
+                init-clusters created";
             return Err(PkiError::Malformed { path: file, problem: problem.into() });
         };
         let issuer = Issuer::from_ca_cert_pem(&own, KeyPair::from_pem(&key)?)?;

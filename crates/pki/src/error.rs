@@ -16,8 +16,9 @@ pub enum PkiError {
     #[error("member {0} is listed twice: each member of a fleet needs a unique name")]
     Twice(MemberName),
     /// No authority there.
-    #[error("{} is missing: set --out to the directory that flagship pki init created for this fleet, not {}. \
-         The fleet would reject {member} with a certificate from a new CA", file.display(), dir.display())]
+    #[error("{} is missing, so {} has no CA to sign with: set --out to the directory that flagship pki \
+        init created for this fleet. Do not create a new CA, because the other members would reject \
+        {member}", file.display(), dir.display())]
     NoAuthority {
         /// What was looked for.
         file: PathBuf,

@@ -37,7 +37,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum ServeError {
     /// An address cannot be listened on.
     #[error(
-        "cannot listen on {address} for {what}: {}; set another address with {flag}, or 0 to disable it",
+        "cannot listen on {address} for {what}: {}; set another address with {flag}, or 0 to disable this \
+         endpoint",
         cause(source)
     )]
     Bind {
@@ -84,7 +85,8 @@ pub(crate) async fn serve(listener: TcpListener, router: Router, stop: Cancellat
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept an HTTP connection");
+                    tracing::warn!(%error, "cannot accept an HTTP connection for metrics or health \
+                        probes; retrying");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 }

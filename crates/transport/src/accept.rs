@@ -220,7 +220,7 @@ fn failed(error: &io::Error, own: Option<&CertificateInfo>, asked_for_a_fleet: b
     } else if is_broken(error) {
         explanation
             .sentence
-            .push_str(&format!(" (it had started the handshake as a member); {LOST_PACKETS}"));
+            .push_str(&format!(" (the peer appears to be a Flagship member); {LOST_PACKETS}"));
     }
     explanation
 }
@@ -260,7 +260,8 @@ async fn carry(
         () = arrival.answered.cancelled() => {}
         () = sleep_until(deadline) => {
             let limit = HANDSHAKE_TIMEOUT.as_secs();
-            let sentence = format!("closed the connection from {}: TLS succeeded, but the peer's Hello message timed out after {limit} s", arrival.remote);
+            let sentence = format!("closed the connection from {}: TLS succeeded, but the peer did not \
+                introduce itself (no Hello message) within {limit} s", arrival.remote);
             return arrival.refused(RefusalReason::Handshake, None, sentence);
         }
     }
@@ -319,7 +320,10 @@ impl Arrival {
             let (code, sentence) = match reception::answer(&**reception, state, &self.peer, &hello) {
                 Ok(()) => (
                     CloseCode::Standby,
-                    format!("fleet {} is still starting on the witness: retry shortly", hello.callsign),
+                    format!(
+                        "fleet {} is still starting on the witness; the connecting daemon will retry",
+                        hello.callsign
+                    ),
                 ),
                 // The reception logs and counts its own refusals.
                 Err((CloseCode::Full, sentence)) => (CloseCode::Full, sentence),

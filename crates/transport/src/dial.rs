@@ -32,7 +32,9 @@ use crate::tls::{Explanation, PeerCertificate, Usage, explain, explain_dial};
 /// Dials once and, if a link comes of it, carries it to its end.
 pub(crate) async fn dial(state: Arc<EndpointState>, address: PeerAddress) {
     let Ok(permit) = state.dials.clone().try_acquire_owned() else {
-        let failure = Failure::unanswered("too many connection attempts are in progress".into());
+        let failure = Failure::unanswered(
+            "this member has too many other connection attempts in progress; retrying later".into(),
+        );
         return report(&state, address, failure).await;
     };
     let attempt = tokio::select! {

@@ -83,8 +83,8 @@ impl LinkHandle {
 }
 
 /// What a replica says that waits for its member's replica lease.
-pub(crate) const STANDBY_SENTENCE: &str = "this daemon replica is on standby; the connecting daemon will retry to reach the cluster's \
-     active replica";
+pub(crate) const STANDBY_SENTENCE: &str = "the answering daemon replica is on standby; the connecting \
+    daemon will retry until it reaches the active replica";
 
 /// What a Close says when the node closes a link.
 fn sentence(code: CloseCode) -> &'static str {
@@ -95,15 +95,17 @@ fn sentence(code: CloseCode) -> &'static str {
         }
         CloseCode::IdentityMismatch => "the certificate was issued for another member",
         CloseCode::ProtocolTooOld => "no common protocol version: upgrade the older daemon",
-        CloseCode::Full => "the member has reached its limit of links",
+        CloseCode::Full => "the member has reached its limit of peer connections",
         CloseCode::ShuttingDown => "the daemon is shutting down",
-        CloseCode::Duplicate => "the two members already have another link",
+        CloseCode::Duplicate => "this connection is a duplicate: the two members are already connected",
         CloseCode::Leaving => "the member is leaving the fleet, or its settings changed",
         CloseCode::ProtocolError => "peer protocol violation",
         CloseCode::CertificateRevoked => "the certificate is no longer trusted",
         CloseCode::Stale => "heartbeats timed out",
         CloseCode::Standby => STANDBY_SENTENCE,
-        CloseCode::Unneeded => "the link is no longer needed: neither member monitors the other",
+        CloseCode::Unneeded => {
+            "this connection is no longer needed, because neither member monitors the other"
+        }
     }
 }
 
@@ -351,7 +353,8 @@ impl Links for EndpointLinks {
         }
         let Some(frame) = message_frame(&message) else {
             self.0.shared.counters.oversized.fetch_add(1, Relaxed);
-            warn!(peer = %handle.member, "dropped a message that exceeds the maximum frame size");
+            warn!(peer = %handle.member, "did not send a message to this peer: it exceeds the protocol's \
+                size limit");
             return;
         };
         if handle.outbox.push(frame, Instant::now()) == Pushed::StayedFull {

@@ -176,7 +176,10 @@ impl Listener {
                     for address in closed {
                         match self.accept_on(address, port) {
                             Ok(socket) => sockets.push(socket),
-                            Err(error) => warn!(%error, ?address, port, "cannot listen on this address again; another process may have taken it"),
+                            Err(error) => warn!(%error, ?address, port, "peers can no longer connect to \
+                                this address: the daemon closed it to listen on all addresses instead, \
+                                which failed, and cannot reopen it. Check whether another process took \
+                                the port"),
                         }
                     }
                 })?;
@@ -253,7 +256,7 @@ async fn accept(
         let (tcp, remote) = match accepted {
             Ok((tcp, remote)) => (tcp, SocketAddr::new(remote.ip().to_canonical(), remote.port())),
             Err(error) => {
-                warn!(%error, "cannot accept a peer connection");
+                warn!(%error, "cannot accept a peer connection; retrying");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }

@@ -123,7 +123,9 @@ async fn resolve(address: &PeerAddress) -> Result<Vec<SocketAddr>, String> {
     let host = address.host();
     match timeout(CONNECT_TIMEOUT, lookup_host((host, address.port()))).await {
         Ok(Ok(addresses)) => Ok(dialable(addresses.collect(), ipv6::is_available)),
-        Ok(Err(e)) => Err(format!("cannot resolve {host}: {e}: correct spec.fleet or the DNS record")),
+        Ok(Err(e)) => {
+            Err(format!("cannot resolve {host}: {e}. Check the DNS record, and the name in spec.fleet"))
+        }
         Err(_) => Err(format!(
             "cannot resolve {host}: the DNS lookup timed out after {} s",
             CONNECT_TIMEOUT.as_secs()

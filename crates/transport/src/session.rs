@@ -62,7 +62,8 @@ pub(crate) fn check_peer(
     match peer.leaf.trust_domain_for(&hello.callsign, name) {
         None => {
             let sentence = format!(
-                "member {name} of fleet {} presented a certificate for {}: mount the certificate of {name}",
+                "member {name} of fleet {} presented a certificate for {}: give {name} the certificate \
+                 that was issued for it",
                 hello.callsign,
                 peer.leaf.names()
             );
@@ -79,7 +80,7 @@ pub(crate) fn check_peer(
         Some(_) => {}
     }
     if hello.instance == state.shared.instance && *name == state.member {
-        let sentence = format!("{name} connected to its own address");
+        let sentence = format!("{name} connected to its own address, not to another member");
         return Err(HelloRefusal { code: CloseCode::IdentityMismatch, sentence, ourselves: true });
     }
     Ok(())
@@ -123,7 +124,10 @@ async fn next(state: &EndpointState, inbound: &mut Streaming<Frame>, sender: Opt
             };
             match read {
                 Ok(incoming) => Next::Frame(incoming),
-                Err(e) => Next::Broken(format!("protocol error: invalid frame: {e}")),
+                Err(e) => Next::Broken(format!(
+                    "protocol error: invalid frame: {e}. If such malformed messages recur, compare the \
+                     Flagship versions of both members"
+                )),
             }
         }
         Ok(None) => Next::Ended(None),

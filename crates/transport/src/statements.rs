@@ -53,7 +53,7 @@ fn is_vouched(
     let judged = match proof {
         Some(proof) => state.tls.load().statements.verify(kind, owner, proof, SystemTime::now()),
         None if owner == peer => return true,
-        None => Err("it is not signed".into()),
+        None => Err("it is not signed, so it may be forged. If this recurs, investigate the sender".into()),
     };
     match judged {
         Ok(Known::Before) => true,
@@ -65,10 +65,12 @@ fn is_vouched(
         Err(why) => {
             *checked += 1;
             counters.statements_refused.fetch_add(1, Relaxed);
-            let kind = kind.as_str();
+            let kind = match kind {
+                StatementKind::Record => "membership record",
+                StatementKind::Accusation => "failure report",
+            };
             let sentence = format!(
-                "ignoring an unverifiable membership {kind} attributed to {owner} and received from {peer}: \
-                 {why}; check the certificates and clocks of both, and this member's ca.crt and crl.pem"
+                "ignoring an unverifiable {kind} attributed to {owner} and received from {peer}: {why}"
             );
             // Once an hour for each peer: whose statements it sends is up to it.
             state.warn("statement", Some(peer.clone()), sentence);

@@ -45,25 +45,37 @@ impl WritePermit {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// This member does not hold the lead that the write needs.
-    #[error("write not permitted: this member is not the leader")]
+    #[error("a write to the payload was skipped: this member is not the leader")]
     NotLeading,
     /// This member leads, so its payload stays: the stop that asks was called off.
-    #[error("write not permitted: this member is the leader, so its payload must keep running")]
+    #[error(
+        "a write to the payload was skipped: this member is the leader, so its payload must keep \
+        running"
+    )]
     Leading,
     /// It is not known yet whether this member leads.
-    #[error("write not permitted: the leader is not known yet")]
+    #[error("a write to the payload was skipped: the leader is not known yet")]
     Unsettled,
     /// The node does not answer: shutting down, or its machine was paused.
-    #[error("write not permitted: this member's election task is not responding (shutting down or frozen)")]
+    #[error(
+        "a write to the payload was skipped: the daemon is shutting down or stalled, and cannot check \
+        its leadership"
+    )]
     NodeGone,
     /// Something else than the election stands in the way.
-    #[error("write not permitted: {0}")]
+    #[error("a write to the payload was skipped: {0}")]
     Refused(String),
     /// The permit lapsed before the request could be sent.
-    #[error("write not sent: this process was delayed, and its leadership check expired first")]
+    #[error(
+        "a write to the payload was skipped: the daemon was delayed, so its check of who is the \
+        leader had expired"
+    )]
     Lapsed,
     /// The permit is for another term than the work at hand.
-    #[error("write not permitted: it was planned in election term {work}, but the current term is {permit}")]
+    #[error(
+        "a write to the payload was skipped: there has been an election since it was planned (planned \
+        in term {work}, now term {permit})"
+    )]
     OtherTerm {
         /// Of the plan.
         work: Term,

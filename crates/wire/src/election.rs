@@ -17,14 +17,21 @@ pub fn handover_refusal(because: &NotNow) -> &str {
         NotNow::ApiAway => "the leader's API server is unreachable, so it cannot stop its payload",
         NotNow::Paused => "an administrator paused the fleet",
         NotNow::Suspended => "the leader's MultiCluster is suspended (spec.suspend)",
-        NotNow::Chosen => "an administrator chose the current leader, which disables failback by rank",
-        NotNow::Manual => "failback is Manual",
+        NotNow::Chosen => {
+            "an administrator chose the current leader, so higher-ranked members do not take over \
+             automatically"
+        }
+        NotNow::Manual => "spec.election.failback is Manual",
         NotNow::Unfit => "the leader does not consider the requesting member a healthy candidate",
         NotNow::NotBetter => "the requesting member does not outrank the leader",
         NotNow::Unfenced => {
-            "a previous leader could not stop its payload, and the requesting member has no fencing hook"
+            "a previous leader could not stop its payload, and the requesting member has no fencing hook \
+             to stop that payload"
         }
-        NotNow::Revision => "the current payload revision has not been seen serving yet",
+        NotNow::Revision => {
+            "the current payload revision has not been seen serving yet, so it might fail to start in \
+             another cluster"
+        }
         NotNow::TooSoon => "the last handover failed",
         NotNow::Said(sentence) => sentence,
     }

@@ -107,13 +107,15 @@ impl Table {
     /// Who uses most of the limit, as the end of a sentence.
     fn heaviest(&self) -> String {
         let most = self.by_cluster().into_iter().max_by_key(|(_, count)| *count);
-        most.map(|(cluster, count)| format!("; cluster {cluster} is in {count} of them")).unwrap_or_default()
+        most.map(|(cluster, count)| format!("; {count} of these fleets include cluster {cluster}"))
+            .unwrap_or_default()
     }
 
     fn refuse(&mut self, cluster: &MemberName, cause: String) -> String {
         let is_counted = self.refused.len() < MAX_COUNTED || self.refused.contains_key(cluster.as_str());
         *self.refused.entry(if is_counted { cluster.as_str() } else { OTHERS }.into()).or_default() += 1;
-        self.teller.tell_trouble(&format!("refused to serve a fleet for cluster {cluster}: {cause}"));
+        self.teller
+            .tell_trouble(&format!("refused a request from cluster {cluster} to vote in a fleet: {cause}"));
         cause
     }
 }
@@ -152,7 +154,8 @@ impl Intake {
             None if is_full => {
                 let heaviest = table.heaviest();
                 let cause = format!(
-                    "the witness has reached its limit of {limit} fleets{heaviest}. Raise its --max-fleets"
+                    "the witness has reached its limit of {limit} fleets{heaviest}. Raise the witness's \
+                     --max-fleets"
                 );
                 return Err(table.refuse(cluster, cause));
             }
@@ -164,7 +167,8 @@ impl Intake {
         let count = table.fleets.len();
         match count.saturating_mul(100) >= limit.saturating_mul(WARN_AT_PERCENT) {
             true => {
-                warn!(%fleet, %cluster, "serving a new fleet ({count} of at most {limit}{})", table.heaviest());
+                warn!(%fleet, %cluster, "serving a new fleet ({count} of at most {limit}{}). Raise \
+                    --max-fleets before the limit is reached", table.heaviest());
             }
             false => info!(%fleet, %cluster, "serving a new fleet ({count} of at most {limit})"),
         }

@@ -89,7 +89,7 @@ async fn fleets_are_taken_up_to_the_limit_and_refusals_name_who_used_it() {
         witness.request(fleet, cluster).unwrap();
     }
     let refusal = witness.request("shop/db", "west").unwrap_err();
-    assert!(refusal.contains("limit of 2 fleets; cluster east is in 2 of them"), "{refusal}");
+    assert!(refusal.contains("limit of 2 fleets; 2 of these fleets include cluster east"), "{refusal}");
     witness.request("blog/web", "west").unwrap();
     assert_eq!(witness.fleets().await, ["blog/web", "shop/web"]);
     let IntakeFigures { fleets, by_cluster, refused, .. } = witness.intake.figures();

@@ -266,16 +266,17 @@ impl Seat {
             }
             Some(admitted) => {
                 warn!(
-                    "ignoring --admit {callsign}={admitted}: the current voting record has the number \
-                     {begun}. Each number covers only one loss of the record"
+                    "ignoring --admit {callsign}={admitted}: the number is wrong or out of date. It \
+                     changes each time this witness loses its voting record, and is now {begun}"
                 );
             }
             None => {}
         }
         info!(
-            "this witness has no voting record yet, so it votes only after fetching the records of all \
-             other voters. If a voter is permanently lost and no earlier vote of this witness still counts, \
-             restart with --admit {callsign}={begun}"
+            "this witness has no voting record yet (it is new, or its state was lost), so it votes only \
+             after fetching the records of all other voters. No action is needed unless a voter is \
+             permanently lost. In that case, make sure that no leader still relies on an earlier vote of \
+             this witness, then restart with --admit {callsign}={begun}"
         );
         false
     }
@@ -297,7 +298,8 @@ impl Seat {
             (Some(last), others) => {
                 let names: Vec<_> = others.iter().chain([&last]).map(MemberName::as_str).collect();
                 Err(format!(
-                    "found certificates for {}: choose one with --name {callsign}=NAME",
+                    "found certificates for {}: choose this witness's member name with --name \
+                     {callsign}=NAME",
                     names.join(" and ")
                 ))
             }

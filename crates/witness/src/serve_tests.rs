@@ -128,5 +128,8 @@ async fn its_name_is_the_one_given_or_the_only_one_there_is() {
         "{none}"
     );
     let several = member(None, &["a", "b"]).await.unwrap_err();
-    assert!(several.contains("for a and b: choose one with --name federation=NAME"), "{several}");
+    assert!(
+        several.contains("for a and b: choose this witness's member name with --name federation=NAME"),
+        "{several}"
+    );
 }

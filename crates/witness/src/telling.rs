@@ -68,9 +68,14 @@ fn sentence(event: &NodeEvent, own: &MemberName) -> Option<(bool, String)> {
                 "another process in this fleet is also named {own}: this witness does not vote until that process stops"
             ),
         ),
-        NodeEvent::Froze(missed) => {
-            (true, format!("this process was frozen for {}", format_duration(*missed)))
-        }
+        NodeEvent::Froze(missed) => (
+            true,
+            format!(
+                "the witness process was suspended for {} (CPU starvation or a paused VM), and \
+                is running again",
+                format_duration(*missed)
+            ),
+        ),
         NodeEvent::StoreFailed(error) => {
             (true, format!("cannot persist the voting record, so this witness does not vote: {error}"))
         }
@@ -95,7 +100,7 @@ fn of_member(
         (_, State::Away) => (false, format!("{member} announced a temporary absence, such as a restart")),
         (Some(State::Down), State::Alive) => (false, format!("{member} is reachable again")),
         (Some(State::Left), State::Alive) => {
-            (false, format!("{member} rejoined the fleet after leaving or being forgotten"))
+            (false, format!("{member} rejoined the fleet after leaving or being removed"))
         }
         (None, State::Alive) => (false, format!("{member} joined the fleet")),
         (_, State::Alive | State::Suspect) => return None,
@@ -111,7 +116,7 @@ fn of_election(event: &ElectionEvent) -> Option<(bool, String)> {
             (false, format!("the fleet has no leader; the last known term is {term}"))
         }
         ElectionEvent::ConfigAdopted(config) => {
-            (false, format!("adopted fleet configuration version {}", config.version))
+            (false, format!("now using version {} of the fleet's election settings", config.version))
         }
         _ => return None,
     })
@@ -146,7 +151,7 @@ mod tests {
             Some((true, "newyork is down: its process exited (its host is still reachable)".into()))
         );
         assert_eq!(sentence(&event(Some(State::Alive), State::Suspect, None), &own), None);
-        let back = "newyork rejoined the fleet after leaving or being forgotten";
+        let back = "newyork rejoined the fleet after leaving or being removed";
         assert_eq!(sentence(&event(Some(State::Left), State::Alive, None), &own), Some((false, back.into())));
         assert_eq!(
             sentence(&event(None, State::Alive, None), &own),

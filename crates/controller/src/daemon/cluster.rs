@@ -10,8 +10,8 @@ use crate::daemon::context::Context;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Nameless {
     #[error(
-        "a spec.callsign that begins with ./ needs a cluster identity, but this daemon was started \
-         without --cluster-name: see docs/cluster-identities.md"
+        "a spec.callsign that begins with ./ names this member after its cluster, but this daemon was \
+         started without --cluster-name: see docs/cluster-identities.md"
     )]
     NoClusterName,
     #[error(

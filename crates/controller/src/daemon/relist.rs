@@ -20,7 +20,7 @@ impl Relist {
     pub(crate) fn api_answered(&self) {
         let now = Instant::now();
         if self.0.send_if_modified(|last| last.replace(now).is_some_and(|last| now - last >= OUTAGE)) {
-            info!("the API server is responding again after a gap; relisting all watches");
+            info!("the API server is responding again after an outage; reloading all watched objects");
         }
     }
 

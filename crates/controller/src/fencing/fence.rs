@@ -80,7 +80,8 @@ impl Fencing {
                 false => match self.take_down().await {
                     Ok(()) => (Some(Fence::Off), None),
                     Err(error) => {
-                        warn!(%error, "cannot delete this member's fencing admission policy yet; retrying");
+                        warn!(%error, "cannot delete this member's fencing admission policy, which is no \
+                            longer needed; retrying");
                         (None, Some(AGAIN))
                     }
                 },
@@ -88,7 +89,13 @@ impl Fencing {
             if let Some(state) = state
                 && tell(&told, state.clone())
             {
-                info!(?state, "the state of admission policy fencing changed");
+                let now = match &state {
+                    Fence::Off => "is turned off",
+                    Fence::Pending => "is being set up",
+                    Fence::Up { .. } => "is active",
+                    Fence::Missing { .. } => "is not active",
+                };
+                info!(?state, "the admission policy that blocks writes by a former leader {now}");
             }
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() { return },
@@ -108,9 +115,9 @@ impl Fencing {
         let (daemon, pod) = self.who_am_i().await.map_err(|error| missing(&error))?;
         if let Some(pod) = pod.as_ref().filter(|pod| **pod != self.holder) {
             let message = format!(
-                "this daemon identifies itself as {}, but its token belongs to pod {pod}. The admission \
-                 policy would reject its writes unless the two match. The daemon reads its identity from the \
-                 environment variable POD_UID: set that to the pod's UID, as deploy/manager.yaml does",
+                "admission policy fencing is not active, because the policy would reject this daemon's \
+                 own writes. The daemon identifies itself as {}, but its token belongs to pod {pod}. Set \
+                 the daemon's environment variable POD_UID to its pod's UID, as deploy/manager.yaml does",
                 self.holder
             );
             return Err(Fence::Missing { reason: "HolderUnknown", message });
@@ -141,8 +148,9 @@ impl Fencing {
         match self.caller.call(Verb::Get, api.get_metadata(MultiCluster::crd_name())).await {
             Ok(definition) => Ok(definition.owner_ref(&())),
             Err(error) if error.code() == 403 => {
-                warn!(%error, "no RBAC permission to read the CRD, so deleting the CRD will leave the \
-                    admission policy behind: reapply deploy/extra/fencing.yaml");
+                warn!(%error, "no RBAC permission to read the MultiCluster CRD, so the fencing admission \
+                    policy will not be removed automatically if the CRD is ever deleted. Fencing is not \
+                    affected. To grant the permission, reapply deploy/extra/fencing.yaml");
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -219,7 +227,10 @@ fn missing(error: &CallError) -> Fence {
                  or later: upgrade it, or set spec.election.fencing to None ({error})"
             ),
         ),
-        _ => ("NotYet", format!("cannot write the admission policy: {error}; retrying")),
+        _ => (
+            "NotYet",
+            format!("cannot write the admission policy for spec.election.fencing: {error}; retrying"),
+        ),
     };
     Fence::Missing { reason, message }
 }

@@ -36,7 +36,8 @@ pub(crate) async fn remove(context: Arc<Context>, name: Option<String>) {
             (Err(error), Some(name)) => {
                 return warn!(
                     %error,
-                    "an admission policy may be left behind. To remove it: kubectl delete --ignore-not-found \
+                    "cannot clean up the fencing admission policy of a deleted MultiCluster, so it may \
+                     still exist. To remove it: kubectl delete --ignore-not-found \
                      validatingadmissionpolicybinding,validatingadmissionpolicy {name}"
                 );
             }

@@ -84,7 +84,7 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
                                || params.status.holder == variables.pod",
                 "messageExpression": format!(
                     "'{FENCING_MARK} pod ' + variables.pod + ' is no longer the active replica for \
-                     {which}; ' + params.status.holder + ' is'"
+                     {which}; the active replica is ' + params.status.holder"
                 ),
                 "message": format!("{FENCING_MARK} another daemon replica is active for {which}"),
                 "reason": "Forbidden",

@@ -228,7 +228,8 @@ impl Controller {
             if let Some(before) = before {
                 before.gone.cancel();
                 if let Err(error) = before.task.await {
-                    warn!(%error, "the previous worker for this MultiCluster failed");
+                    warn!(%error, "internal error: the task that managed a MultiCluster crashed; starting \
+                        a new task");
                 }
             }
             worker.run().await;
@@ -265,7 +266,7 @@ impl Controller {
         let mut workers = self.workers;
         let all = futures::future::join_all(workers.values_mut().map(|entry| &mut entry.task));
         if tokio::time::timeout(HANDOVER_TIMEOUT + END_TIMEOUT, all).await.is_err() {
-            warn!("timed out waiting for all members to shut down");
+            warn!("timed out waiting for work on some MultiClusters to finish; the daemon shuts down anyway");
         }
         if let Some(replicas) = &self.shared.replicas {
             replicas.stop().await;

@@ -200,7 +200,8 @@ impl Check<'_> {
         let outside = inventory.iter().find(|(id, _)| id.namespace != *namespace);
         if let Some((id, _)) = outside.filter(|_| !self.context.options.allow_cross_namespace) {
             return Err(Problem::Other(format!(
-                "{id} is outside the MultiCluster's namespace, which needs --allow-cross-namespace"
+                "{id} of the payload is outside the MultiCluster's namespace, and this replica was \
+                 started without --allow-cross-namespace"
             )));
         }
         // RBAC differs by kind and namespace, so one object of each is enough.

@@ -142,7 +142,12 @@ impl Worker {
                     never = self.pass_on_gone(&gone, &recall) => match never {},
                 }
             };
-            info!(?end, "stopped managing this MultiCluster");
+            let why = match end {
+                End::Replaced => "another daemon replica took it over",
+                End::Gone | End::Removed => "it was deleted",
+                End::Shutdown => "the daemon is shutting down",
+            };
+            info!(?end, "stopped managing this MultiCluster: {why}");
             if end == End::Gone {
                 Box::pin(session.stop_vanished()).await;
             }
@@ -157,7 +162,8 @@ impl Worker {
                     self.leave(&mut session, &caller).await;
                 }
                 (Ok(_), End::Replaced) => continue,
-                (Err(error), _) => warn!(%error, "the Lease renewal task failed; the Lease will expire"),
+                (Err(error), _) => warn!(%error, "internal error: the task that renews this replica's \
+                    Lease crashed, so another replica can take over only after the Lease expires"),
             }
             return;
         }
@@ -187,7 +193,7 @@ impl Worker {
                 while let Err(error) =
                     session.self_stop("the daemon is shutting down and no other replica is taking over").await
                 {
-                    warn!(error, "cannot stop the payload yet; retrying");
+                    warn!(error, "the daemon is shutting down, but cannot stop the payload yet; retrying");
                     tokio::time::sleep(RETRY).await;
                 }
             };
@@ -196,12 +202,18 @@ impl Worker {
                 () = until(&mut lost_to, Option::is_some) => false,
             };
             if !is_stopped {
-                info!("another daemon replica took over while the payload was being stopped");
+                info!(
+                    "another daemon replica took over while the payload was being stopped; that replica \
+                    manages the payload from now on"
+                );
                 break;
             }
             match session.release_lead(lost_to.clone()).await {
                 Ok(()) => break,
-                Err(RunsAgain) => warn!("payload objects have reappeared; stopping the payload again"),
+                Err(RunsAgain) => warn!(
+                    "payload objects reappeared while the daemon was shutting down; \
+                    stopping the payload again"
+                ),
             }
         }
         stop.cancel();

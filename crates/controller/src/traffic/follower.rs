@@ -199,11 +199,16 @@ impl Follower {
     }
 
     fn may_write(&self) -> Result<(), Astray> {
-        if self.replica_lease.held_until().is_none() || self.node.snapshot().name_in_use {
+        if self.replica_lease.held_until().is_none() {
             return Err(not_written(
-                "another daemon may have taken over this member (this replica's Lease \
-                was not renewed in time, or the member name is a duplicate). Retrying; no action is needed \
-                unless this persists. If it does, see the Ready condition",
+                "this daemon replica did not renew its Lease in time, so another replica may have taken \
+                 over. Retrying; if this persists, see the Ready condition",
+            ));
+        }
+        if self.node.snapshot().name_in_use {
+            return Err(not_written(
+                "another daemon in the fleet uses this member's name. Retrying; if this persists, see the \
+                 Ready condition",
             ));
         }
         Ok(())
@@ -222,8 +227,8 @@ pub(crate) fn has_followed(status: &MultiClusterStatus) -> bool {
 
 pub(crate) fn not_started() -> Astray {
     not_written(
-        "this member has not started with its current spec yet. No action is needed unless this \
-        persists. If it does, see the Ready condition",
+        "the daemon has not started this member with its current spec yet. Retrying; if this persists, \
+         see the Ready condition",
     )
 }
 

@@ -105,13 +105,14 @@ impl Route<'_> {
 
     fn ports(&self) -> Result<&[ServicePort], Astray> {
         let Some(spec) = self.service.and_then(|service| service.spec.as_ref()) else {
-            let problem = "does not exist: create it without a selector, outside the payload";
+            let problem = "is listed in spec.follow but does not exist: create it without a selector, \
+                outside the payload";
             return Err(self.astray("ServiceCannotFollow", problem));
         };
         if spec.selector.as_ref().is_some_and(|selector| !selector.is_empty()) || spec.external_name.is_some()
         {
-            let problem = "has a selector or an externalName, so Kubernetes manages its endpoints: remove that \
-                 field";
+            let problem = "has a selector or an externalName, so Flagship cannot route it to the leader: \
+                remove the selector or externalName";
             return Err(self.astray("ServiceCannotFollow", problem));
         }
         let ports = spec.ports.as_deref().unwrap_or_default();
@@ -160,8 +161,8 @@ impl Route<'_> {
             None => Ok(format!("the local pods of Service {local}")),
             Some(port) => {
                 let problem = format!(
-                    "has no endpoints for port {}: Service {local} is missing, has no ready pod, or has \
-                     no port with the same name",
+                    "has no endpoints for port {}: it forwards to the pods of Service {local}, which is \
+                     missing, has no ready pod, or has no port with the same name",
                     port.port
                 );
                 Err(self.astray("NoEndpoints", &problem))
@@ -179,7 +180,10 @@ impl Route<'_> {
         host.map(String::as_str).ok_or_else(|| {
             self.astray(
                 "NoAddress",
-                &format!("has no address for member {member}: add one to its addresses in spec.follow"),
+                &format!(
+                    "has no address for member {member}, so it cannot route traffic there: add one \
+                    to this Service's addresses in spec.follow"
+                ),
             )
         })
     }

@@ -92,7 +92,11 @@ impl Leaf {
     /// The first few names it carries, for a sentence.
     pub(crate) fn names(&self) -> String {
         let members = self.identities.iter().take(4).map(ToString::to_string);
-        self.cluster.iter().map(ToString::to_string).chain(members).collect::<Vec<_>>().join(", ")
+        let names: Vec<_> = self.cluster.iter().map(ToString::to_string).chain(members).collect();
+        match self.identities.len().saturating_sub(4) {
+            0 => names.join(", "),
+            more => format!("{} and {more} more", names.join(", ")),
+        }
     }
 }
 

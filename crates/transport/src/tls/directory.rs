@@ -70,9 +70,9 @@ pub enum TlsError {
     #[error("{} {NAME_CONSTRAINTS}", .0.display())]
     NameConstraints(PathBuf),
     /// The certificate is for another member of another fleet.
-    #[error("{} is for {found}, not for member {member} of fleet {callsign}. Check the cluster, the name and \
-         the callsign; each additional fleet needs its own certificate in {callsign}/{member}/ under \
-         --tls-dir", file.display())]
+    #[error("{} is for {found}, not for member {member} of fleet {callsign}. Check that the certificate, \
+        the member name and the callsign are the intended ones. Each additional fleet needs its own \
+        certificate in {callsign}/{member}/ under --tls-dir", file.display())]
     WrongIdentity {
         /// Which file.
         file: PathBuf,

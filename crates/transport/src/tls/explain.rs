@@ -56,9 +56,10 @@ fn certificate(problem: &CertificateError, own: Option<&CertificateInfo>) -> Exp
     let sentence = match problem {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             reason = RefusalReason::ForeignAuthority;
-            "the peer's certificate is signed by a CA that is not in the local ca.crt: the peer belongs to \
-             another fleet, or ca.crt needs both CAs during a CA rotation"
-                .to_owned()
+            "the peer's certificate is signed by a CA that is not in the local ca.crt. Either the peer \
+             belongs to another fleet, or a CA rotation is in progress and ca.crt needs both CAs, old and \
+             new"
+            .to_owned()
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             reason = RefusalReason::Expired;
@@ -89,7 +90,7 @@ fn certificate(problem: &CertificateError, own: Option<&CertificateInfo>) -> Exp
             format!("the peer's certificate {NAME_CONSTRAINTS}")
         }
         CertificateError::Other(other) => match other.0.downcast_ref::<LeafError>() {
-            Some(leaf) => leaf.to_string(),
+            Some(leaf) => format!("the peer's certificate cannot be used: {leaf}"),
             None => format!("the peer's certificate is invalid: {}", other.0),
         },
         other => format!("the peer's certificate is invalid: {other}"),
@@ -102,8 +103,8 @@ fn alert_received(alert: AlertDescription, own: Option<&CertificateInfo>) -> Exp
     let sentence = match alert {
         AlertDescription::UnknownCA => {
             reason = RefusalReason::ForeignAuthority;
-            "the peer does not trust the CA that signed the local certificate: the peer belongs to another \
-             fleet, or its ca.crt needs both CAs during a CA rotation"
+            "the peer does not trust the CA that signed the local certificate. Either the peer belongs to \
+             another fleet, or a CA rotation is in progress and its ca.crt needs both CAs, old and new"
                 .to_owned()
         }
         AlertDescription::CertificateExpired => {
@@ -132,7 +133,7 @@ fn alert_received(alert: AlertDescription, own: Option<&CertificateInfo>) -> Exp
              run: flagship pki show DIR/MEMBER"
                 .to_owned()
         }
-        other => format!("the peer aborted the TLS handshake: {other:?}"),
+        other => format!("the peer aborted the TLS handshake with the alert {other:?}; see the peer's log"),
     };
     Explanation { reason, sentence }
 }

@@ -122,30 +122,56 @@ impl StatementVerifier {
         proof: &Proof,
         now: SystemTime,
     ) -> Result<(), String> {
-        let at = Duration::from_millis(signed_at_ms(kind, &proof.bytes).map_err(|e| e.to_string())?);
+        let at = Duration::from_millis(signed_at_ms(kind, &proof.bytes).map_err(corrupt)?);
         if at.is_zero() {
-            return Err("it has no signing time".into());
+            return Err(corrupt("it has no signing time"));
         }
         if at > now.duration_since(UNIX_EPOCH).unwrap_or_default().saturating_add(MAX_AHEAD) {
-            return Err("its signing time is more than a day ahead of this member's clock".into());
+            return Err(format!(
+                "its signing time is more than a day ahead of this member's clock. Compare the clocks of \
+                 this member and {owner}"
+            ));
         }
-        let chain = chain(&proof.leaf).ok_or("its certificate cannot be parsed")?;
-        let (leaf, intermediates) = chain.split_first().ok_or("it carries no certificate")?;
+        let chain = chain(&proof.leaf).ok_or_else(|| corrupt("its certificate cannot be parsed"))?;
+        let (leaf, intermediates) =
+            chain.split_first().ok_or_else(|| corrupt("it carries no certificate"))?;
         let facts = Leaf::read(leaf).map_err(|e| e.to_string())?;
         if facts.trust_domain_for(&self.callsign, owner) != Some(&self.trust_domain) {
-            return Err(format!("it was signed with the certificate of {}", facts.names()));
+            return Err(format!(
+                "it was signed with the certificate of {}, which is not valid for {owner} in this fleet and \
+                 trust domain. Check which certificate {owner} uses",
+                facts.names()
+            ));
         }
         if !self.trust.is_signed_by(
             leaf,
             &signing_input(kind, &self.callsign, &proof.bytes),
             &proof.signature,
         ) {
-            return Err("its signature does not match its certificate".into());
+            return Err(corrupt("its signature does not match its certificate"));
         }
         let at = UnixTime::since_unix_epoch(at);
         let chained = self.trust.verify_leaf(leaf, &facts, intermediates, Usage::Client, at);
-        chained.map_err(|e| format!("its certificate was not valid at the time of signing: {e}"))
+        chained.map_err(|e| match e {
+            rustls::CertificateError::UnknownIssuer => format!(
+                "its certificate is from a CA that is not in this member's ca.crt. Add that CA, or give \
+                 {owner} a certificate from the fleet's CA"
+            ),
+            rustls::CertificateError::Revoked => format!(
+                "its certificate is revoked in this member's crl.pem. If {owner} should stay in the fleet, \
+                 give it a new certificate"
+            ),
+            e => format!(
+                "its certificate was not valid at the time of signing ({e}). Check the certificate and the \
+                 clock of {owner}"
+            ),
+        })
     }
+}
+
+/// The cause and remedy for a statement that no working member would send.
+fn corrupt(problem: impl std::fmt::Display) -> String {
+    format!("{problem}, so it is corrupt or forged. If this recurs, investigate the sender")
 }
 
 /// Certificates one after the other.

@@ -189,9 +189,9 @@ fn digest(leaf: &CertificateDer<'_>, usage: Usage) -> [u8; 32] {
 }
 
 /// What is said of a certificate that [`breaks_name_constraints`]: the verifier matches no URI against a constraint.
-pub(super) const NAME_CONSTRAINTS: &str = "violates the name constraints of its CA. Members are identified by URI, and any URI name constraint is \
-     rejected, even one that permits the URI: issue all members' certificates from one CA without such \
-     constraints";
+pub(super) const NAME_CONSTRAINTS: &str = "violates the name constraints of its CA. Flagship does not \
+    support any URI name constraint, even one that permits the member's URI: issue all members' \
+    certificates from one CA without such constraints";
 
 /// Whether an authority of the chain may not issue for the names in it.
 pub(super) fn breaks_name_constraints(error: &CertificateError) -> bool {
