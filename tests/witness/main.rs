@@ -153,7 +153,7 @@ async fn a_lost_record_is_vouched_for_once() {
         let (_, log) = witness.ended().await;
         admit = format!("--admit=federation={begun}");
         assert!(log.contains(&format!("restart with --admit federation={begun}")), "{log}");
-        assert!(log.contains("the current voting record has the number"), "{log}");
+        assert!(log.contains("the number is wrong or out of date"), "{log}");
 
         let args = ["--callsign=federation", &admit];
         let witness = Witness::start(&own, state.path(), &args).await;

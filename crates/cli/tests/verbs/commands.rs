@@ -65,7 +65,7 @@ async fn cluster_certificates_are_issued_renewed_and_shown() {
             .await
             .unwrap_err()
             .message
-            .contains("not a CA for cluster identities")
+            .contains("not a CA for per-cluster certificates")
     );
 }
 
@@ -77,7 +77,7 @@ async fn certificate_commands_that_cannot_work_say_what_to_do() {
     let error = flagship(&add).await.unwrap_err();
     assert_eq!(error.exit, Exit::NotFound);
     assert!(
-        error.message.contains("The fleet would reject paris with a certificate from a new CA"),
+        error.message.contains("Do not create a new CA, because the other members would reject paris"),
         "{}",
         error.message
     );
