@@ -407,7 +407,8 @@ mod tests {
             ),
             (
                 refused(0),
-                "york refused to hand over leadership: spec.election.failback is Manual; retrying within a minute",
+                "york refused to hand over leadership: spec.election.failback is Manual; retrying within \
+                 a minute",
             ),
             (refused(3), "retrying in about 3 minutes"),
             (Waiting::RestartGrace(Duration::from_secs(3)), "waiting up to 3s"),
