@@ -90,14 +90,16 @@ impl<'a> Rollout<'a> {
             .flat_map(|one| ids_in_annotation(&one.state.json, UNRELEASED_ANNOTATION))
             .collect();
         let at = standbys.iter().position(|one| one.member.name == leads);
-        let leader =
-            standbys.remove(at.ok_or_else(|| Stop::failure("the leader changed meanwhile: run this again"))?);
+        let leader = standbys.remove(
+            at.ok_or_else(|| Stop::failure("the leader changed while this command ran: run it again"))?,
+        );
         let absent = unlisted(&members, [&leader.state]);
         if let Some(others) = absent.as_ref().filter(|_| scene.unreachable.is_empty()) {
             return Err(Stop::new(
                 Exit::Usage,
                 format!(
-                    "{others} is a member too, and would miss the release: add its cluster with --context"
+                    "{others} would miss the release, because the selected clusters do not cover the whole \
+                     fleet: add every member's cluster with --context"
                 ),
             ));
         }
@@ -119,7 +121,7 @@ impl<'a> Rollout<'a> {
             let is_own_namespace = id.kind == "Namespace" && id.name == *namespace && old.get(&id).is_none();
             if let Some(source) = old.source_of(&id) {
                 return Err(Stop::failure(printable(&format!(
-                    "{id} is stored in {source}, which this command leaves alone: edit it there"
+                    "{id} is stored in {source}, which this command does not modify: edit it there"
                 ))));
             } else if left_out.contains(&id) || is_own_namespace {
                 say(&format!(
@@ -140,7 +142,10 @@ impl<'a> Rollout<'a> {
             let fleet = &self.scene.view.callsign;
             return Err(Stop::new(
                 Exit::Usage,
-                format!("these files have no object of {fleet}: to add them to it, name it with --fleet"),
+                format!(
+                    "none of the objects in these files is in the payload of fleet {fleet}, so it may be \
+                     the wrong fleet: to add them anyway, name it with --fleet"
+                ),
             ));
         }
         if self.args.prune {
@@ -151,14 +156,16 @@ impl<'a> Rollout<'a> {
         let removed = listed(needed.iter().filter(|id| old.get(id).is_some() && new.get(id).is_none()));
         if !removed.is_empty() {
             return Err(Stop::failure(printable(&format!(
-                "--prune would remove {removed}, which the application still uses: add that to the files, or omit --prune"
+                "--prune would remove {removed}, which the application still uses: add the missing \
+                 manifests to the files, or omit --prune"
             ))));
         }
         let unfinished = self.standbys.iter().find(|one| one.state.has(UNRELEASED_ANNOTATION));
         if let Some(other) = unfinished.filter(|_| old != new && !state.has(UNRELEASED_ANNOTATION)) {
             return Err(Stop::failure(self.scene.hints.complete(&format!(
-                "{} still has an unfinished release from when it led, so only the leader has the last good one. First give \
-                 that to all members: flagship payload apply --rollback",
+                "{} still has an unfinished release from when it was the leader, so only the current \
+                 leader has the last good payload. First copy that payload to all members: flagship payload \
+                 apply --rollback",
                 other.member.name
             ))));
         }
@@ -177,13 +184,15 @@ impl<'a> Rollout<'a> {
             let good = finished().find(differs).or(finished().next());
             let good = good.ok_or_else(|| {
                 Stop::failure(
-                    "no reachable standby has an earlier release: apply the earlier manifests instead",
+                    "cannot roll back, because no reachable standby has an earlier release: apply the \
+                     earlier manifests instead",
                 )
             })?;
             released.iter().for_each(|id| leader.new.set(id, good.old.get(id).cloned()));
         } else if released.is_empty() {
             say(
-                "No release is unfinished, so there is nothing to roll back. To return to an earlier one, apply its manifests.",
+                "No release has failed or is unfinished, so there is nothing to roll back. To return to an \
+                 earlier version, apply its manifests.",
             )?;
         }
         self.follow_the_leader();
@@ -204,13 +213,12 @@ impl<'a> Rollout<'a> {
         let changes = self.leader.dry_run().await?;
         print(&text(&changes, Style::detect())?)?;
         if changes.changes.is_empty() {
-            say(&format!("{}: the running objects do not change", self.leader.member.context()))?;
+            say(&format!("{}: this release changes no running objects", self.leader.member.context()))?;
         }
         let is_configuration = |change: &Change| ["ConfigMap", "Secret"].contains(&change.id.kind.as_str());
         if !changes.changes.is_empty() && changes.changes.iter().all(is_configuration) {
-            say(
-                "Only configuration changes, so no pod restarts. Pods that read it at startup keep the old values until their next rollout.",
-            )?;
+            say("This release changes only ConfigMaps or Secrets, so no pod restarts. Pods that read them \
+                 at startup keep the old values until their next rollout.")?;
         }
         for standby in self.standbys.iter().filter(|one| one.old != one.new) {
             standby.dry_run().await?;
@@ -260,7 +268,10 @@ impl<'a> Rollout<'a> {
             let has_it = |stop: Stop| {
                 Stop::new(
                     stop.exit,
-                    format!("all members have the release, but one cannot take over.\n{}", stop.message),
+                    format!(
+                        "all members have the release, but a standby cannot take over.\n{}",
+                        stop.message
+                    ),
                 )
             };
             standby.member.wait_until_standing_by(writer).await.map_err(has_it)?;
@@ -292,9 +303,8 @@ impl<'a> Rollout<'a> {
         let (writer, fleet, leader) = (&self.args.writer, &self.scene.view.callsign, &self.leader);
         if leader.old != leader.new {
             leader.export(writer, dir, fleet, &ids_to_annotation(&self.released)).await?;
-            return say(
-                "Apply the leader's files, then export again: the standbys' files are written once the rollout has succeeded.",
-            );
+            return say("Apply the leader's files, then run this command again. It writes the standbys' \
+                        files once the leader's rollout has succeeded.");
         }
         leader.member.wait_until_serving(writer, "the rollout", self.args.min_ready).await?;
         for update in self.standbys.iter().chain([leader]) {
@@ -318,8 +328,9 @@ impl Update {
             let live = read(cluster, &name).await?;
             if live.is_some_and(|live| live["metadata"]["labels"][MULTICLUSTER_LABEL] != *owner.label()) {
                 return Err(Stop::failure(format!(
-                    "{}: {name} already exists outside the payload, and would be deleted when the application moves: if \
-                     nothing else uses it, add --take-over",
+                    "{}: {name} already exists outside the payload. This release would adopt it, and the \
+                     next failover or switchover could then delete it. If nothing else uses it, add \
+                     --take-over",
                     cluster.context
                 )));
             }

@@ -110,7 +110,7 @@ pub struct ApplyArgs {
     /// Read subfolders too
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// Remove the objects that the files lack from the payload. PVCs stay in the clusters
+    /// Remove objects from the payload if they are not in the files. PVCs are not deleted from the clusters
     #[arg(long)]
     pub prune: bool,
     /// Adopt objects that already exist outside the payload, in a member with spec.apply.force

@@ -232,10 +232,13 @@ fn unanswered(context: &str, error: ApiError) -> Stop {
 /// The daemon's hints are about its own rights. Here a person asks.
 fn for_people(error: ApiError) -> ApiError {
     match error {
-        ApiError::Refused { verb, what, code, reason, message, .. } => {
+        ApiError::Refused { verb, what, code, reason, message, hint } => {
             let hint = match code {
                 401 => "; log in to the cluster, or pass a different --context",
-                403 => "; this command requires RBAC permission to read and patch the payload's objects",
+                // Without a hint, admission refused.
+                403 if !hint.is_empty() => {
+                    "; this command requires RBAC permission to read and patch the payload's objects"
+                }
                 _ => "",
             };
             ApiError::Refused { verb, what, code, reason, message, hint }

@@ -36,7 +36,7 @@ fn write(out: &mut String, payload: &Payload, outlook: &Outlook) -> Result<(), S
     let _ = writeln!(
         out,
         "# {count} of MultiCluster {}/{}, in apply order. The daemon replaces the value {} of \
-         {TERM_ANNOTATION} with the leader's term.",
+         {TERM_ANNOTATION} with the current election term.",
         owner.namespace,
         owner.name,
         Term::NONE

@@ -116,7 +116,7 @@ fn data(object: &PlannedObject) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "{place}: {claims} stays in its cluster when the lead moves, and its data is not copied: the \
-         next leader uses a separate volume"
+        "{place}: {claims} stays in its cluster after a failover or switchover, and its data is not \
+         copied: the next leader uses a separate volume"
     ))
 }

@@ -47,9 +47,12 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
     }
     for (name, cluster) in after.clusters.iter().filter(|(name, _)| !before.clusters.contains_key(*name)) {
         lines.push(match &cluster.via {
-            None => format!("If you have not done so yet, bootstrap Flux in {name} with --path clusters/{name}."),
+            None => {
+                format!("If you have not done so yet, bootstrap Flux in {name} with --path clusters/{name}.")
+            }
             Some(via) => format!(
-                "Give {via} the kubeconfig of {name}: kubectl --context {via} -n flux-system create secret generic {name}-kubeconfig --from-file value=FILE"
+                "Flux in {via} needs the kubeconfig of {name} in a Secret: kubectl --context {via} -n \
+                 flux-system create secret generic {name}-kubeconfig --from-file value=FILE"
             ),
         });
     }
@@ -60,8 +63,9 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
         let (exists, certified) = (before.fleets().contains(&fleet), certified(tree, after, fleet)?);
         if !exists && !certified.is_empty() {
             lines.push(format!(
-                "Warning: fleet {} existed before and will be bootstrapped again. Push this only after \
-                 its old members are gone, or the payload may run twice. Their certificates can be reused.",
+                "Warning: fleet {} existed before and will be bootstrapped again. Push this change only \
+                 after the fleet's old MultiClusters are gone from every cluster, or the payload may run \
+                 twice. The old certificates can be reused.",
                 fleet.callsign()
             ));
         }
@@ -77,8 +81,8 @@ pub(super) fn after_change(tree: &Tree, before: &Contents, after: &Contents) -> 
     lines.push("Commit and push.".into());
     if !old.is_subset(&new) {
         lines.push(
-            "Flux then deletes the MultiClusters. Namespaces, PVCs, certificates, the daemon and its \
-             RBAC permissions are kept."
+            "Flux then deletes the MultiClusters of the removed members. Namespaces, PVCs, certificates, \
+             the daemon and its RBAC permissions are kept."
                 .into(),
         );
     }

@@ -121,7 +121,7 @@ impl Tree {
                 let state = if stuck == 0 {
                     "Nothing was changed"
                 } else {
-                    "Other files were changed: do not commit them"
+                    "Other files were changed and could not be restored: do not commit them"
                 };
                 return Err(Stop::failure(format!("cannot write {path}: {error}. {state}")));
             }

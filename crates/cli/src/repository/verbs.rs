@@ -60,8 +60,8 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
         }
         if via.is_some() && known.via != *via {
             return Err(Stop::failure(format!(
-                "cluster {name} is already managed by a different Flux: remove the cluster, and add it \
-                 again in a later commit"
+                "cluster {name} is already managed by a different Flux than the one that --via names: to \
+                 change that, remove the cluster, and add it again in a later commit"
             )));
         }
         known.environments.extend(environments.iter().cloned());
@@ -81,7 +81,8 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
         }
         if tree.has(&format!("clusters/{name}/flux-system")) {
             return Err(Stop::failure(format!(
-                "clusters/{name}/flux-system exists and would overwrite the Flux installation of {via}: omit --via"
+                "{name} has its own Flux in clusters/{name}/flux-system, which would overwrite the Flux \
+                 installation of {via}: omit --via"
             )));
         }
     }
@@ -91,8 +92,8 @@ fn add_cluster(contents: &mut Contents, args: &ClusterArgs, tree: &Tree) -> Resu
             return Err(Stop::new(
                 Exit::Usage,
                 format!(
-                    "the repository has several environments: select those of {name}, for example with \
-                     --environment {all}"
+                    "the repository has several environments: select the ones that cluster {name} should \
+                     run, for example with --environment {all}"
                 ),
             ));
         }
@@ -125,7 +126,7 @@ fn remove_cluster(contents: &mut Contents, name: &str, tree: &Tree) -> Result<()
     if let Some((served, _)) = contents.clusters.iter().find(|(_, other)| other.via.as_deref() == Some(name))
     {
         return Err(Stop::failure(format!(
-            "Flux in {name} manages cluster {served}: remove that cluster first"
+            "cannot remove {name}, because its Flux also manages cluster {served}: remove {served} first"
         )));
     }
     let (leaving, staying): (Vec<_>, Vec<_>) = (contents.members().into_iter())
@@ -135,8 +136,9 @@ fn remove_cluster(contents: &mut Contents, name: &str, tree: &Tree) -> Result<()
         let callsign = member.fleet.callsign();
         if !staying.iter().any(|other| other.fleet == member.fleet) {
             return Err(Stop::failure(format!(
-                "{name} has the last member of {callsign}, so removing it would stop the app: first add \
-                 another cluster and wait until it has joined, or remove the app or the environment"
+                "cluster {name} has the last member of fleet {callsign}, so removing it would stop the \
+                 app: first add another cluster and wait until it has joined, or remove the app or the \
+                 environment"
             )));
         }
         if let Some(path) = names_as_voter(tree, member)? {

@@ -99,7 +99,7 @@ impl Steps {
             let stays = self.tracker.borrow().stayed.contains_key(&id);
             if object.metadata.deletion_timestamp.is_none() && !stays && self.is_new(object.uid()) {
                 info!(%id, "found a payload object although the payload should not run in this cluster; \
-                    inspecting it");
+                     checking whether to delete it");
                 found = true;
             }
         }

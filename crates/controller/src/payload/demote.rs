@@ -92,7 +92,11 @@ impl Steps {
             Ok(()) => {
                 let took = format_duration(began.elapsed());
                 let (gone, stayed) = gone_and_stayed(&before, &self.tracker.borrow());
-                let note = format!("payload of term {term} deleted: {} in {took}{stayed}", objects(gone));
+                let note = format!(
+                    "stopped the payload in this cluster (election term {term}): deleted {} in \
+                     {took}{stayed}",
+                    objects(gone)
+                );
                 self.happenings.tell(Happening::normal("PayloadDeleted", note).under(term));
                 self.send_final_state(term).await;
                 self.report(|progress| progress.settled = true);
@@ -111,7 +115,8 @@ impl Steps {
             Err(error) => {
                 let error = error.to_string();
                 if pods.is_some() && self.progress.borrow().error.as_ref() != Some(&error) {
-                    warn!(error, %term, "the payload must stop immediately but has not stopped yet; retrying");
+                    warn!(error, %term, "this member is no longer the leader, so the payload must stop \
+                         immediately, but it has not stopped yet; retrying");
                 }
                 self.failed(target, &error)
             }
@@ -148,21 +153,29 @@ impl Steps {
             }
             // What stays is known only from a whole look.
             Some(error) => {
-                warn!(error, "cannot list all kinds while searching for leftover payload objects");
+                warn!(
+                    error,
+                    "cannot finish searching this cluster for leftover payload objects; retrying later"
+                );
                 self.tracker.send_modify(|progress| progress.inventory.unite(&found.leftovers));
             }
         }
         let left = self.tracker.borrow().inventory.ids();
         if !left.is_empty() {
-            info!(objects = left.len(), "deleting payload objects left over from an earlier term");
+            info!(
+                objects = left.len(),
+                "deleting objects left over from an earlier run of the payload in this cluster"
+            );
             let permits = self.write_permits(overtaken);
             match self.delete(&permits, target, self.grace_beside_another()).await {
                 Ok(()) => {
                     let (gone, stayed) = gone_and_stayed(&left, &self.tracker.borrow());
                     if gone > 0 {
                         let gone = objects(gone);
-                        let note =
-                            format!("deleted payload objects left over from an earlier term: {gone}{stayed}");
+                        let note = format!(
+                            "deleted {gone} left over from an earlier run of the payload in this \
+                             cluster{stayed}"
+                        );
                         self.happenings.tell(Happening::normal("LeftoversDeleted", note));
                     }
                 }
@@ -210,7 +223,8 @@ impl Steps {
         let permits = self.write_permits(overtaken);
         let pruned = self.cluster.prune_kept_services(&plan, prune, &permits, SERVICE_TIMEOUT, &self.tracker);
         let Some(Err(error)) = overtaken.run_until_cancelled(pruned).await else { return kept() != before };
-        warn!(%error, "cannot delete a retained Service yet; retrying");
+        warn!(%error, "cannot delete a Service that this standby had kept for its address and no longer \
+             needs; retrying");
         true
     }
 
@@ -282,8 +296,11 @@ impl Steps {
 
     fn stuck(&self, object: &str, waited: Duration) {
         if self.progress.borrow().stuck.as_deref() != Some(object) {
-            let note =
-                format!("{object} is stuck terminating; it was deleted {} ago", format_duration(waited));
+            let note = format!(
+                "deleting the payload from this cluster is stuck: after {}, the daemon is still waiting \
+                 for the deletion of {object}",
+                format_duration(waited)
+            );
             self.happenings.tell(Happening::warning("DeleteStuck", note));
         }
         self.report(|progress| progress.stuck = Some(object.to_owned()));

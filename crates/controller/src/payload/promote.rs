@@ -97,7 +97,7 @@ impl Steps {
                 return Next::Retry;
             }
             Err(Refusal::Denied(why)) => {
-                info!(why, "this member is not currently allowed to write the payload; retrying");
+                info!(why, "this member has postponed applying the payload; retrying");
                 return Next::Retry;
             }
         }
@@ -121,7 +121,10 @@ impl Steps {
             progress.error = None;
         });
         if let Some(Err(error)) = overtaken.run_until_cancelled(self.observe(None)).await {
-            info!(error, "cannot read the state of the suspended payload");
+            info!(
+                error,
+                "cannot read the status of the payload's objects while spec.suspend is set; retrying"
+            );
         }
         Next::Rest(SUSPENDED_LOOK)
     }

@@ -42,7 +42,10 @@ impl Steps {
         let permits = self.write_permits(run.overtaken);
         let restored = self.cluster.restore_volumes(&self.owner, &permits, &self.tracker).await;
         let mut is_pending = restored
-            .inspect_err(|error| info!(%error, "cannot restore the payload's retained volumes yet; retrying"))
+            .inspect_err(|error| {
+                info!(%error, "cannot finish restoring the volumes that were retained when the payload \
+                     last stopped here. They stay retained; retrying");
+            })
             .unwrap_or(true);
         let inventory = self.tracker.borrow().inventory.clone();
         if inventory.iter().any(|(id, _)| id.is_custom_resource()) {

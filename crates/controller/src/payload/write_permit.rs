@@ -129,8 +129,9 @@ impl ChainRecord {
                 warn!(
                     why,
                     objects = objects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-                    "deleting objects urgently without first recording them in the status; if this \
-                     process exits now, the next one may not know about them"
+                    "deleting payload objects urgently, although they could not be recorded in the \
+                     MultiCluster's status first. No action is needed unless the daemon restarts now: then \
+                     check that their pods have terminated"
                 );
             }
             Some(why) => {

@@ -47,7 +47,8 @@ impl Cluster {
         spec.insert("replicas".into(), replicas.into());
         match self.dry_run(object, &sized, false).await {
             Err(error) if !error.is_transient() => {
-                tracing::warn!(object = %object.id, replicas, %error, "cannot create the workload with its autoscaled replica count; using the manifest's");
+                tracing::warn!(object = %object.id, replicas, %error, "cannot create the workload with its \
+                     autoscaled replica count; using the replica count in its manifest instead");
             }
             _ => *body = sized,
         }

@@ -79,11 +79,13 @@ pub(crate) struct Verdict {
     pub(crate) takes_over: bool,
     /// It was as the payload wants it, and somebody changed it.
     pub(crate) rival: Option<Rival>,
+    /// For [`Action::Later`]: what the API server says is missing.
+    pub(crate) missing: Option<String>,
 }
 
 impl From<Action> for Verdict {
     fn from(action: Action) -> Self {
-        Self { action, refused: false, body: None, takes_over: false, rival: None }
+        Self { action, refused: false, body: None, takes_over: false, rival: None, missing: None }
     }
 }
 
@@ -189,7 +191,13 @@ impl Cluster {
     ) -> Result<Verdict, ObjectError> {
         match self.dry_run(object, &object.body(term), force).await {
             Ok(_) => Ok(Action::Create.into()),
-            Err(error) if plan.brings_what_is_missing(&object.id, &error) => Ok(Action::Later.into()),
+            Err(error) if plan.brings_what_is_missing(&object.id, &error) => {
+                let mut verdict = Verdict::from(Action::Later);
+                if let ApiError::Refused { message, .. } = error {
+                    verdict.missing = Some(message);
+                }
+                Ok(verdict)
+            }
             Err(error) => Err(refusal(error)),
         }
     }

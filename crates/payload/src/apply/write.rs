@@ -288,15 +288,19 @@ impl Cluster {
             if begin.elapsed() > SETTLE.min(job.options.timeout) {
                 let why = match verdict.action {
                     Action::AwaitDeletion if object.id.kind == "PersistentVolumeClaim" => {
-                        "the existing PVC is being deleted, and its data may be lost when its last pod \
-                         ends: back up the data now"
+                        "the existing PVC is being deleted, and its data may be lost when the last pod \
+                         that uses it ends: back up the data now"
                     }
                     Action::AwaitDeletion => {
                         "the previous object of this name is still being deleted: check its finalizers"
                     }
-                    _ => "its namespace, its CRD or an object that it refers to does not exist",
+                    _ => "it needs a namespace, CRD or other object of the payload that does not exist yet",
                 };
-                return Err(ObjectError::NotYet { why: why.into() });
+                let why = match &verdict.missing {
+                    Some(missing) => format!("{why} (the API server says: {missing})"),
+                    None => why.to_owned(),
+                };
+                return Err(ObjectError::NotYet { why });
             }
             let known = job.tracker.borrow().clone();
             verdict = self.check_one(job.plan, object, job.term, job.options.force, &known).await?;
@@ -422,10 +426,13 @@ fn announce(plan: &Plan, checked: &Checked, tracker: &Tracker) {
 fn volume_in_the_way(pending: &Result<Pending, DeleteError>, object: &PlannedObject) -> Option<ObjectError> {
     let why = match pending {
         Ok(pending) => format!(
-            "{} is still being deleted, and its volume is retained until the PVC is recreated",
+            "its old {} is still being deleted. The data is safe: the PersistentVolume is retained, and is \
+             reused when the PVC is recreated",
             pending.blocking(&object.id)?
         ),
-        Err(error) => format!("cannot reserve retained volumes: {error}"),
+        Err(error) => format!(
+            "any volumes retained from its last run must be reserved for it first, and that failed: {error}"
+        ),
     };
     Some(ObjectError::NotYet { why })
 }

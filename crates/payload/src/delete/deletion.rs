@@ -259,7 +259,12 @@ impl Deletion<'_> {
 
     /// Out of the inventory: it is ours, and stays as it is.
     pub(crate) fn let_stay(&self, id: &ObjectId, why: Stay) {
-        tracing::info!(object = %id, ?why, "keeping the object in the cluster");
+        let because = match why {
+            Stay::Data => "it holds data, an address or other objects",
+            Stay::Marked => "an annotation says to keep it",
+            Stay::Held => "a finalizer or the API server blocks its deletion, and it runs no pods",
+        };
+        tracing::info!(object = %id, ?why, "keeping a payload object in this cluster, because {because}");
         self.tracker.send_modify(|progress| {
             progress.inventory.remove(id);
             progress.stayed.insert(id.clone(), why);

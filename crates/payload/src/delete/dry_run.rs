@@ -189,7 +189,7 @@ impl Cluster {
         let params =
             DeleteParams { dry_run: true, ..DeleteParams::background().preconditions(preconditions) };
         let request = || api.delete(&id.name, &params);
-        match self.ask_within(patience, Verb::DryRun, format!("deletion of {id}"), request).await {
+        match self.ask_within(patience, Verb::DryRun, format!("the deletion of {id}"), request).await {
             Ok(_) => Ok(None),
             // It went, or another one has its name: that is no refusal.
             Err(error) if matches!(error.code(), 404 | 409) => Ok(None),

@@ -106,13 +106,14 @@ impl Deletion<'_> {
         let ids = Vec::from_iter(&resources);
         let (searched, protected) = join(tracked.search(), self.protect_volumes(&ids, owner)).await;
         if let Err(unprotected) = &protected {
-            tracing::warn!(error = %unprotected.error, "cannot protect the volumes of custom resources, so \
-                those resources are not deleted yet; retrying");
+            tracing::warn!(error = %unprotected.error, "the payload is being stopped, but its custom \
+                 resources are not deleted yet, because their volumes could not be protected from deletion; \
+                 retrying");
             resources.retain(|id| !unprotected.holds_back(id));
         }
         if let Err(error) = &searched {
-            tracing::warn!(%error, "cannot find the workloads of custom resources, so those resources are \
-                not deleted yet; retrying");
+            tracing::warn!(%error, "the payload is being stopped, but its custom resources are not deleted \
+                 yet, because the search for their workloads failed; retrying");
             resources = tracked.untracked(resources).await;
         }
         self.ask_once(&Vec::from_iter(&resources), owner).await;
@@ -134,7 +135,7 @@ impl Deletion<'_> {
         }
         for (id, asked) in concurrently(asks).await {
             if let Err(error) = asked {
-                tracing::warn!(object = %id, %error, "cannot delete the object yet");
+                tracing::warn!(object = %id, %error, "cannot delete a payload object yet; retrying");
             }
         }
     }

@@ -110,7 +110,8 @@ impl<'a> Tracked<'a> {
                 Ok(None) => {}
                 Err(error) if is_worth_retrying(&id.group_kind(), &error) => trouble = Some(error),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot determine whether a resource runs pods for the payload");
+                    tracing::warn!(%error, "cannot determine whether a custom resource of the payload has \
+                         pods that must be stopped");
                 }
             }
         }

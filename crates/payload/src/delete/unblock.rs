@@ -18,7 +18,7 @@ pub(crate) fn resource(id: &ObjectId, is_terminating: bool) -> String {
         );
     }
     let keep = json!({"annotations": {DELETION_ANNOTATION: "keep"}});
-    format!("once none of its pods are running, exclude it from the stop: {}", patch(id, &keep))
+    format!("once none of its pods are running, tell the daemon not to wait for it: {}", patch(id, &keep))
 }
 
 /// For a workload or pod that should be gone by now.

@@ -21,7 +21,7 @@ impl Cluster {
     /// Why pods may still run for a custom resource, as a clause. `None`: none do.
     pub(crate) async fn runs_below(&self, parent: &Parent<'_>) -> Option<String> {
         if parent.id.namespace.is_empty() {
-            return Some("it is cluster-scoped, so its pods could be anywhere".into());
+            return Some("it is cluster-scoped, so the daemon cannot tell whether it still has pods".into());
         }
         let mut walk = Walk::of(PODS);
         walk.add(parent.id, "", parent.metadata.uid.as_deref().unwrap_or_default(), None);

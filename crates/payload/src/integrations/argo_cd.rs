@@ -36,7 +36,8 @@ impl Integration for ArgoCd {
             Some(name) => name,
             None => label(object, INSTANCE_LABEL).filter(|_| has_written)?,
         };
-        let release = "delete it without cascading, so that its objects stay, as in docs/protect.md#argo-cd";
+        let release = "delete the Argo CD Application without cascading, so that its objects stay, as in \
+             docs/protect.md#argo-cd";
         Some(Deployer {
             name: format!("Argo CD Application {name}"),
             release,
@@ -95,9 +96,9 @@ impl Integration for ArgoCd {
             ),
             (
                 !cascades(manifest),
-                "does not delete its objects when it is deleted. To stop the payload, the daemon then \
-                 deletes the workloads itself, but gets stuck on any custom resource that runs pods: add \
-                 the finalizer resources-finalizer.argocd.argoproj.io",
+                "does not delete its objects when it is deleted, so they stay behind. On a failover or \
+                 switchover, the daemon then has to delete the workloads itself, and gets stuck on any \
+                 custom resource that runs pods: add the finalizer resources-finalizer.argocd.argoproj.io",
             ),
         ];
         surprises.into_iter().filter_map(|(holds, warning)| holds.then_some(warning)).collect()

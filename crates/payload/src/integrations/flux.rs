@@ -45,7 +45,8 @@ impl Integration for Flux {
         let named = |kind, key| label(object, key).map(|name| format!("Flux {kind} {name}"));
         let name = named("Kustomization", "kustomize.toolkit.fluxcd.io/name")
             .or_else(|| named("HelmRelease", "helm.toolkit.fluxcd.io/name"))?;
-        let release = "suspend it, so that deleting it keeps its objects, and then remove it from Git, as in docs/protect.md#flux";
+        let release = "suspend that Flux resource, so that deleting it keeps the application's objects, \
+             and then remove it from Git, as in docs/protect.md#flux";
         let marks = &[
             "kustomize.toolkit.fluxcd.io/name",
             "kustomize.toolkit.fluxcd.io/namespace",
@@ -106,9 +107,9 @@ impl Integration for Flux {
             ),
             (
                 orphans(spec),
-                "does not delete its objects when it is deleted. To stop the payload, the daemon then \
-                 deletes the workloads itself, but gets stuck on any custom resource that runs pods: set \
-                 spec.deletionPolicy to Delete",
+                "does not delete its objects when it is deleted, so they stay behind. On a failover or \
+                 switchover, the daemon then has to delete the workloads itself, and gets stuck on any \
+                 custom resource that runs pods: set spec.deletionPolicy to Delete",
             ),
             (
                 kind == Kind::Kustomization && spec["wait"] != true && spec["healthChecks"].is_null(),

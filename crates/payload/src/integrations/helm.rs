@@ -21,7 +21,8 @@ impl Integration for Helm {
     /// Not by the label `managed-by`, which the output of `helm template` has too.
     fn deployer(&self, object: &ObjectMeta) -> Option<Deployer> {
         let name = format!("Helm release {}", annotation(object, RELEASE_NAME)?);
-        let release = "do not uninstall it, which deletes its objects; remove Helm's record of it as in docs/protect.md#helm";
+        let release = "remove Helm's record of the release as in docs/protect.md#helm (do not uninstall \
+             it, which deletes the application)";
         Some(Deployer { name, release, marks: &[RELEASE_NAME, "meta.helm.sh/release-namespace"] })
     }
 

@@ -14,7 +14,11 @@ use crate::model::observer::Verb;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApiError {
     /// No answer in time.
-    #[error("request to the API server timed out after {}: {verb} {what}", flagship_types::format_duration(*.after), verb = .verb.as_str())]
+    #[error(
+        "the API server request to {verb} {what} timed out after {}",
+        flagship_types::format_duration(*.after),
+        verb = .verb.as_str()
+    )]
     Timeout {
         /// What was asked.
         verb: Verb,
@@ -24,7 +28,7 @@ pub enum ApiError {
         after: Duration,
     },
     /// An answer that is a refusal.
-    #[error("{verb} {what}: {message} ({code}){hint}", verb = .verb.as_str())]
+    #[error("{}: {message} ({code}){hint}", refused_request(*.verb, .what))]
     Refused {
         /// What was asked.
         verb: Verb,
@@ -40,7 +44,7 @@ pub enum ApiError {
         hint: &'static str,
     },
     /// No connection, or an answer that makes no sense.
-    #[error("API server unreachable or response invalid: {verb} {what}: {message}", verb = .verb.as_str())]
+    #[error("the API server request to {verb} {what} failed: {message}", verb = .verb.as_str())]
     Transport {
         /// What was asked.
         verb: Verb,
@@ -55,6 +59,15 @@ pub enum ApiError {
          feature gate AggregatedDiscoveryEndpoint enabled, and no proxy that drops the Accept header"
     )]
     NoDiscovery,
+}
+
+/// How [`ApiError::Refused`] names its request.
+fn refused_request(verb: Verb, what: &str) -> String {
+    if verb == Verb::DryRun {
+        format!("a dry run of {what} failed")
+    } else {
+        format!("cannot {} {what}", verb.as_str())
+    }
 }
 
 /// The longest message of a server that is passed on: a validation error of a large object lists every field.
@@ -129,7 +142,7 @@ pub enum ObjectError {
     },
     /// It is there, and one of its fields cannot be changed any more.
     #[error(
-        "changes the immutable field {field}: {advice} ({error})",
+        "cannot be updated, because the payload changes the immutable field {field}: {advice} ({error})",
         advice = advice(*.holds_data)
     )]
     Immutable {
@@ -173,7 +186,8 @@ fn advice(holds_data: bool) -> &'static str {
              deleted and recreated"
         }
         true => {
-            "it may hold data and is never recreated, so revert the edit or give the new object another name"
+            "the object may hold data and is never recreated, so revert the edit or give the new object \
+             another name"
         }
     }
 }
@@ -290,7 +304,11 @@ pub enum DeleteError {
     #[error("{0}")]
     Api(#[from] ApiError),
     /// Something does not go.
-    #[error("still not deleted after {}: {}", flagship_types::format_duration(*.waited), Stuck::list(.stuck))]
+    #[error(
+        "timed out after {} waiting for the deletion of {}",
+        flagship_types::format_duration(*.waited),
+        Stuck::list(.stuck)
+    )]
     Stuck {
         /// What, at most [`Stuck::MAX`] of them.
         stuck: Vec<Stuck>,

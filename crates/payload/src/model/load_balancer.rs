@@ -35,15 +35,15 @@ pub(crate) fn draws_traffic(service: &Value) -> Option<&'static str> {
         .flat_map(|(_, value)| text(value).split(','))
         .any(|one| addresses.contains(&one.trim()));
     if has_key(&PUBLISHING) {
-        Some("its address would stay in DNS")
+        Some("if the Service were kept, its address would stay in DNS with no pods behind it")
     } else if !text(&spec["loadBalancerIP"]).is_empty()
         || items(&spec["externalIPs"]).next().is_some()
         || names_address
         || has_key(&PINNING)
     {
-        Some("its address is pinned and may be a floating IP")
+        Some("its address is pinned and may be a floating IP that the next leader needs")
     } else if spec["selector"].as_object().is_none_or(serde_json::Map::is_empty) {
-        Some("it has no selector, so its endpoints may outlive the payload")
+        Some("it has no selector, so if it were kept, it could still route traffic after the payload stops")
     } else {
         None
     }

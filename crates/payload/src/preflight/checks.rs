@@ -96,11 +96,12 @@ impl Cluster {
         let may_pass = is_denied
             && resources.len() > 1
             && self.dry_run_stop(owner, &workloads, CALL_TIMEOUT).await.is_ok();
-        let obstacle = Obstacle::new(
-            Check::Deletes,
-            error.to_string(),
-            "fix the webhook, policy or RBAC rule that blocks the deletion",
-        );
+        let remedy = if error.code() == 0 {
+            "check that the API server and its admission webhooks respond"
+        } else {
+            "fix the webhook, policy or RBAC rule that blocks the deletion"
+        };
+        let obstacle = Obstacle::new(Check::Deletes, error.to_string(), remedy);
         Some(obstacle.at_most(if may_pass { Severity::Warning } else { Severity::Fatal }))
     }
 }

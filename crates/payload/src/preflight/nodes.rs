@@ -56,7 +56,8 @@ impl Cluster {
         }
         let all = others.iter().flat_map(|demands| demands.iter()).chain(demands.iter());
         if found.is_empty() && !others.is_empty() && placement::lacks_capacity(&nodes, all).is_some() {
-            let cause = "the nodes have capacity for this payload, but not for all standby payloads in this cluster at the same time";
+            let cause = "the nodes have capacity for this payload, but not for all standby payloads in \
+                 this cluster if they fail over to it at the same time";
             found.push(
                 Obstacle::new(
                     Check::SharedCapacity,

@@ -113,7 +113,10 @@ impl Obstacle {
         if error.is_transient() {
             return Err(error);
         }
-        let cause = format!("the preflight check \"{}\" is incomplete: {error}", check.as_str());
+        let cause = format!(
+            "the \"{}\" check, which tests whether the payload can move safely, is incomplete: {error}",
+            check.as_str()
+        );
         Ok(Self::new(check, cause, "").at_most(Severity::Warning))
     }
 }

@@ -110,7 +110,7 @@ async fn obstacle(
             Err(error) => {
                 return found(
                     format!("cannot protect {id} from deletion ({error})"),
-                    "grant the daemon the RBAC permission to patch the PVC",
+                    "allow the daemon to patch the PVC, in RBAC and in any admission policy",
                 );
             }
             Ok(()) => {}
@@ -143,14 +143,15 @@ async fn obstacle(
     }
     if volume.deleted_with.is_none() {
         let cause = format!(
-            "the operator of {parent} may delete {id} in its finalizer, and the daemon lacks the RBAC \
-             permission to retain its PersistentVolume"
+            "when the payload leaves this cluster, the operator of {parent} may delete {id} in its \
+             finalizer, and the daemon lacks the RBAC permission to retain its PersistentVolume"
         );
         let remedy = "apply deploy/extra/volumes.yaml, unless that operator keeps its PVCs";
         return Ok(Some(Obstacle::new(Check::Volumes, cause, remedy).at_most(Severity::Warning)));
     }
     let cause = format!(
-        "{id} would be deleted with {parent}, and the daemon lacks the RBAC permission to retain its PersistentVolume"
+        "when the payload leaves this cluster, {id} would be deleted with {parent}, and the daemon lacks \
+         the RBAC permission to retain its PersistentVolume"
     );
     found(cause, "apply deploy/extra/volumes.yaml, or configure that resource to keep its PVCs")
 }

@@ -61,7 +61,7 @@ impl Background {
 
     pub(crate) fn send(&self, due: Due) {
         if let Err(error) = self.queue.try_send(due) {
-            debug!(%error, "dropped a hook call: too many are queued");
+            debug!(%error, "skipped a call to a webhook in spec.hooks: too many calls are queued");
         }
     }
 }

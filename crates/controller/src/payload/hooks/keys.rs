@@ -58,8 +58,8 @@ async fn find_key(
 pub(super) fn not_allowed(context: &Context, point: HookPoint, hook: &Hook) -> Option<String> {
     (!context.lockdown.allows_hook(&hook.url)).then(|| {
         format!(
-            "spec.hooks.{point}.url is not allowed by this daemon: use another URL, or ask an administrator to add it with \
-             --allow-hook-url"
+            "spec.hooks.{point}.url is not allowed by this daemon: use another URL, or ask an \
+             administrator to add it to the daemon's --allow-hook-url"
         )
     })
 }

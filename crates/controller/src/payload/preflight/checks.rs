@@ -139,7 +139,8 @@ impl Checks {
     /// Another cluster starts only the newest revision, and old pods cannot be brought back.
     fn unproven_release(&self) -> Option<Obstacle> {
         let serving = &self.progress.borrow().serving;
-        let old_pods = "only pods of an older revision are serving, and moving the payload would delete them";
+        let old_pods = "only pods of an older revision are serving. Moving the payload would delete them \
+             and start only the new revision, whose rollout has not finished";
         let (severity, what, detail) = match (serving.diagnosis, &serving.untried) {
             (Diagnosis::Rollout, _) => (Severity::Fatal, old_pods, serving.cause.clone()),
             (_, Some(untried)) => (Severity::Fatal, old_pods, Some(untried.to_string())),
@@ -162,8 +163,9 @@ impl Checks {
         let progress = self.progress.borrow();
         let Validity::Invalid { reason, .. } = progress.validity else { return None };
         let cause = format!(
-            "the current payload could not be applied ({reason}). Pods of an earlier version are still \
-             serving, and moving the payload would delete them"
+            "the current payload could not be applied (the leader's Stalled condition, reason {reason}, \
+             says why). Pods of an earlier version are still serving, and moving the payload would delete \
+             them"
         );
         progress
             .serving

@@ -25,7 +25,9 @@ impl Findings {
     pub(super) fn new(mut obstacles: Vec<Obstacle>, ignored: &str, owner: &Owner) -> Self {
         for obstacle in obstacles.iter_mut().filter(|obstacle| obstacle.check.is_in(ignored)) {
             obstacle.severity = Severity::Warning;
-            obstacle.remedy = format!("overridden by {IGNORE_PREFLIGHT_ANNOTATION}");
+            obstacle.remedy = format!(
+                "this is only a warning, because the check is overridden by {IGNORE_PREFLIGHT_ANNOTATION}"
+            );
         }
         obstacles.sort_by_key(|obstacle| Reverse(obstacle.severity));
         let blocks =

@@ -74,7 +74,7 @@ impl Preflight {
         let running = match self.running_jobs().await {
             Ok(jobs) if jobs.is_empty() => return None,
             Ok(jobs) => names(&jobs),
-            Err(_) => "Jobs that cannot be listed".into(),
+            Err(_) => "any running Jobs (listing them failed)".into(),
         };
         let limit = *self.job_wait.borrow();
         wait.holds(self.checks.node.snapshot().term, limit, Instant::now()).then(|| {

@@ -56,8 +56,9 @@ impl Preflight {
         let mut own = self.check_leader(reason, deadline).await?;
         let asked = Instant::now();
         let verdict = timeout_at(deadline, self.request(to)).await;
-        let verdict = verdict
-            .unwrap_or_else(|_| self.checks.incomplete("timed out waiting for its preflight result".into()));
+        let verdict = verdict.unwrap_or_else(|_| {
+            self.checks.incomplete("that member did not report in time whether it can run the payload".into())
+        });
         let theirs = judge(to.as_str(), verdict, reason)?;
         if asked.elapsed() > MAX_AGE {
             own = self.check_leader(reason, deadline).await?;
@@ -70,14 +71,18 @@ impl Preflight {
     fn other_payload(&self, to: &MemberName) -> Option<String> {
         let differs = *self.checks.record.borrow().differences(&self.checks.node.snapshot()).get(to)?;
         differs.then(|| {
-            format!("in {to}, the payload differs from that of {}", self.checks.node.snapshot().member)
+            format!(
+                "in {to}, the payload differs from that of {}, so moving there also changes the application",
+                self.checks.node.snapshot().member
+            )
         })
     }
 
     async fn check_leader(&self, reason: ResignReason, deadline: Instant) -> Result<Option<String>, String> {
         let verdict = timeout_at(deadline, Box::pin(self.checks.stop_verdict(&self.target()))).await;
-        let verdict =
-            verdict.unwrap_or_else(|_| self.checks.incomplete("its preflight checks timed out".into()));
+        let verdict = verdict.unwrap_or_else(|_| {
+            self.checks.incomplete("timed out checking whether the payload can be stopped there".into())
+        });
         judge(self.checks.node.snapshot().member.as_str(), verdict, reason)
     }
 
@@ -127,8 +132,8 @@ fn judge(member: &str, verdict: Verdict, reason: ResignReason) -> Result<Option<
             Err(format!("preflight failed in {member}: {text}"))
         }
         _ => warning(
-            "the daemon is an older version without preflight checks, so its last periodic health \
-            check is used instead",
+            "the daemon is an older version that cannot check on request whether it can run the payload, \
+             so the result of its last periodic check is used instead",
         ),
     }
 }

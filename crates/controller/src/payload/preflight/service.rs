@@ -116,8 +116,8 @@ impl Preflight {
                 let term = Some(self.checks.node.snapshot().term);
                 if std::mem::replace(&mut postponed_in, term) != term {
                     let note = format!(
-                        "failback to {to} is queued behind other fleets: at most {AT_ONCE} move at \
-                            a time"
+                        "failback to {to} is queued behind other fleets, because this daemon fails back at \
+                         most {AT_ONCE} at a time. No action is needed"
                     );
                     happenings.tell(Happening::normal("FailbackQueued", note).event_only());
                 }
@@ -147,7 +147,14 @@ impl Preflight {
                 }
                 Err(refusal) if reported.get(&to) == Some(refusal) => {}
                 Err(refusal) => {
-                    let note = format!("leadership does not move to {to} ({}): {refusal}", reason.as_str());
+                    let although = match reason {
+                        ResignReason::Handover => ", although it is the preferred leader",
+                        ResignReason::Switchover => ", although a switchover was requested",
+                        ResignReason::Unhealthy => ", although the payload is unhealthy here",
+                        ResignReason::NotCandidate => ", although this member is no longer a candidate",
+                        _ => "",
+                    };
+                    let note = format!("leadership does not move to {to}{although}: {refusal}");
                     happenings.tell(Happening::warning("PreflightFailed", note));
                     reported.insert(to, refusal.clone());
                 }

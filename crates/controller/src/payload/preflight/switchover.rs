@@ -57,7 +57,11 @@ impl Preflight {
         match self.choose(best, Instant::now() + SHUTDOWN_TIMEOUT).await {
             Ok(_) | Err(OrderRefused::Switchover(NoSwitchover::StopsAlready)) => true,
             Err(refused) => {
-                tracing::warn!(cause = reasons::order(&refused), "shutting down without a handover");
+                tracing::warn!(
+                    cause = reasons::order(&refused),
+                    "shutting down without a handover of leadership to another member; the payload is not \
+                     stopped"
+                );
                 false
             }
         }

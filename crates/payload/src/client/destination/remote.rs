@@ -26,7 +26,7 @@ enum Unusable {
     Unread(kube::Error),
     #[error("cannot be read: the request to the API server timed out")]
     Mute,
-    #[error("does not exist: create it (to change the name, the MultiCluster must be recreated)")]
+    #[error("does not exist: create it (to use a different Secret, you must recreate the MultiCluster)")]
     Missing,
     #[error("has no key {wanted} (found: {known}): set secretRef.key")]
     NoKey { wanted: String, known: String },

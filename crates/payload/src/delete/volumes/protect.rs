@@ -96,7 +96,9 @@ impl Deletion<'_> {
                     Err(DeleteError::Api(error))
                         if self.cluster.accepts_volume_loss && !error.is_transient() =>
                     {
-                        tracing::warn!(pvc = %volume.id, %error, "cannot protect a PVC from deletion; continuing because the volumes preflight check is overridden");
+                        tracing::warn!(pvc = %volume.id, %error, "cannot protect a PVC from deletion, so \
+                             its data may be lost. The payload is stopped anyway, because the annotation \
+                             kube-vip.io/ignore-preflight overrides the volumes check");
                     }
                     Err(error) => {
                         let failed = failed.get_or_insert(Unprotected { roots: None, error });
@@ -164,8 +166,9 @@ impl Deletion<'_> {
             }
             Err(DeleteError::Api(error)) if !error.is_transient() => {
                 let what = format!(
-                    "the owner of {} (its operator keeps removing the PVC's deletion protection: apply \
-                     deploy/extra/volumes.yaml so that the volume can be retained)",
+                    "the owner of {} (not deleted yet, to keep the data safe: its operator keeps removing \
+                     the PVC's deletion protection. Apply deploy/extra/volumes.yaml so that the daemon can \
+                     retain the volume)",
                     volume.id
                 );
                 Err(DeleteError::Stuck {

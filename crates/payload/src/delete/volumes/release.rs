@@ -83,8 +83,9 @@ impl Deletion<'_> {
             && let Ok(Err(error)) =
                 tokio::time::timeout(AFTER_STOP, self.release_in(&namespaces, owner)).await
         {
-            tracing::info!(%error, "cannot remove the deletion protection from volumes; they stay protected \
-                until the payload runs here again, and no action is needed");
+            tracing::info!(%error, "cannot remove the temporary deletion protection that the daemon put on \
+                 the stopped payload's volumes. No action is needed: it is removed when the payload runs \
+                 here again");
         }
     }
 
@@ -114,7 +115,8 @@ impl Deletion<'_> {
                 match self.release_pvc(pvc, record, payload).await {
                     // It only stays protected for longer.
                     Err(DeleteError::Api(error)) => {
-                        tracing::info!(%error, "cannot remove the deletion protection from a PVC yet");
+                        tracing::info!(%error, "cannot yet remove the temporary deletion protection that \
+                             the daemon put on a PVC; no action is needed");
                         pending.any = true;
                     }
                     is_done => pending.any |= !is_done?,
@@ -219,7 +221,8 @@ impl Deletion<'_> {
                 // Without the uid, the volume is reserved for the next PVC of that name.
                 patch["spec"] = json!({"claimRef": {"uid": null, "resourceVersion": null}});
                 self.merge_patch(&id, &patch).await?;
-                tracing::info!(volume = id.name, %pvc, "reserved the PersistentVolume for the next PVC of the same name");
+                tracing::info!(volume = id.name, %pvc, "reserved a retained PersistentVolume, so that its \
+                     PVC gets the same data when it is recreated");
             }
             Some(_) | None => {}
         }

@@ -138,7 +138,8 @@ impl Export {
         if !keys.is_empty() {
             let fields = keys.iter().map(|key| format!("{prefix}{key}")).collect::<Vec<_>>().join(", ");
             let warning = format!(
-                "is applied without {fields}, which the cluster it was exported from had assigned{advice}"
+                "looks like an export from a cluster, so it is applied without {fields}, which that \
+                 cluster had assigned{advice}"
             );
             self.assigned.warnings.push(warning);
         }
@@ -202,8 +203,8 @@ impl Export {
         let mut keys = if keeps_address { Vec::new() } else { vec!["clusterIP", "clusterIPs"] };
         keys.extend((!is_authored("healthCheckNodePort")).then_some("healthCheckNodePort"));
         let dropped = self.drop_fields("/spec", &keys);
-        let advice =
-            "; to pin a value, remove status and the last-applied-configuration annotation from the manifest";
+        let advice = "; this is usually right. To keep the exported values, remove status and the \
+             last-applied-configuration annotation from the manifest";
         self.warn_dropped("spec.", &dropped, advice);
     }
 
@@ -214,7 +215,11 @@ impl Export {
         let mut keys = vec!["ephemeralContainers"];
         keys.extend(self.authored_spec()["nodeName"].is_null().then_some("nodeName"));
         let dropped = self.drop_fields("/spec", &keys);
-        self.warn_dropped("spec.", &dropped, "; to pin a value, remove status from the manifest");
+        self.warn_dropped(
+            "spec.",
+            &dropped,
+            "; this is usually right. To keep the exported values, remove status from the manifest",
+        );
     }
 
     /// With `bind-completed` and without its volume, a PVC becomes Lost instead of Pending.
