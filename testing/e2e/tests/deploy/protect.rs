@@ -155,7 +155,7 @@ fn exported_files_lead_through_the_same_steps() {
 
             let secret = "kubectl create secret generic web --from-literal password=new --dry-run=client -o yaml >secret.yaml";
             let release = format!("{secret}\nflagship payload apply {FLEET} -f secret.yaml --min-ready 1s");
-            step(&release, "export again").await?;
+            step(&release, "then run this command again").await?;
             step(&release, "bring the release to the standbys").await?;
 
             let unprotect = format!("flagship unprotect web {FLEET}");
