@@ -93,12 +93,7 @@ pub(crate) fn of_node(event: &NodeEvent, own: &MemberName) -> Option<Happening> 
             )
         }
         NodeEvent::NameInUse => {
-            let note = format!(
-                "duplicate member name: another running daemon in this fleet is also named {own}, so this \
-                 member makes no changes until that daemon is gone. Recreate one of the two MultiClusters \
-                 under a new name, and issue a certificate for that name: {}",
-                certificate_for_new_name("CALLSIGN")
-            );
+            let note = format!("{}. If it lasts, check whether two clusters use this name", name_in_use(own));
             Some(Happening::warning("NameInUse", note).throttled("name-in-use".into()))
         }
         NodeEvent::Froze(missed) => {
@@ -334,11 +329,11 @@ fn because(refusal: Refusal) -> String {
     }
 }
 
-/// What makes a certificate for a member that is given another name.
-pub(crate) fn certificate_for_new_name(callsign: &str) -> String {
+/// The usual cause is the daemon's own previous replica, so the message must not lead with a destructive remedy.
+pub(crate) fn name_in_use(own: &MemberName) -> String {
     format!(
-        "flagship pki add-member --fleet {callsign} --member NEW-NAME --out DIR; DIR is the directory \
-         with the fleet's ca.key"
+        "another daemon is already connected to this fleet as {own}, so this one makes no changes and keeps \
+         retrying. After a takeover between two replicas of the daemon, this clears by itself"
     )
 }
 

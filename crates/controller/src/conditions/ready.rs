@@ -24,23 +24,18 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
     if let Some(stall) = view.stall {
         return Some(stalled(&stall.reason, stall.message.clone()));
     }
-    if view.snapshot.is_some_and(|snapshot| snapshot.name_in_use && snapshot.callsign.is_scoped()) {
-        let message = format!(
-            "duplicate cluster name: another running daemon in this fleet is also named {}, so this one \
-             makes no changes and retries every minute. Give each cluster its own --cluster-name and \
-             certificate",
-            view.member
-        );
-        return Some(stalled("NameInUse", message));
-    }
-    if view.snapshot.is_some_and(|snapshot| snapshot.name_in_use) {
-        let message = format!(
-            "duplicate member name: another running daemon in this fleet is also named {}, so this one \
-             makes no changes and retries every minute. Recreate one of the two MultiClusters under a \
-             new name, and issue a certificate for that name: {}",
-            view.member,
-            happenings::certificate_for_new_name(view.settings.map_or("CALLSIGN", |s| s.callsign.as_str()))
-        );
+    if let Some(snapshot) = view.snapshot.filter(|snapshot| snapshot.name_in_use) {
+        let remedy = match snapshot.callsign.is_scoped() {
+            true => "give each cluster its own --cluster-name and certificate".to_owned(),
+            false => format!(
+                "recreate the MultiCluster that is not leading under a new name, and issue a certificate for \
+                 it: flagship pki add-member --fleet {} --member NEW-NAME --out DIR; DIR is the directory \
+                 with the fleet's ca.key",
+                snapshot.callsign
+            ),
+        };
+        let message =
+            format!("{}. If two clusters use this name, {remedy}", happenings::name_in_use(view.member));
         return Some(stalled("NameInUse", message));
     }
     if !view.progress.restarted.is_empty() {
@@ -145,7 +140,9 @@ fn not_ready(view: &View<'_>) -> Condition {
     let stays = view.snapshot.and_then(|snapshot| snapshot.waiting_for.as_ref());
     let (reason, message) = match stays.filter(|stays| !matches!(stays, Waiting::Serving(_))) {
         Some(stays) => {
-            (NOT_READY_IN_TIME, format!("{}. The payload is not ready: {waiting}", reasons::waiting(stays)))
+            let is_late = serving.overdue || matches!(stays, Waiting::Unready(_));
+            let reason = if is_late { NOT_READY_IN_TIME } else { "Progressing" };
+            (reason, format!("{}. The payload is not ready: {waiting}", reasons::waiting(stays)))
         }
         None if serving.overdue => {
             (NOT_READY_IN_TIME, format!("timed out waiting for the payload to become ready: {waiting}"))
