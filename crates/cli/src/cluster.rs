@@ -97,7 +97,12 @@ impl Cluster {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) => Err(ClusterError::new(
                 format!("{server}: {}", as_text(&reason(&error))),
-                format!("test your access: {kubectl} get mc -A"),
+                match &error {
+                    kube::Error::Api(status) if status.code < 500 => {
+                        format!("test your access: {kubectl} get mc -A")
+                    }
+                    _ => format!("test the connection: {kubectl} version"),
+                },
             )),
         }
     }
@@ -277,7 +282,7 @@ fn choose_context(known: &[&str]) -> String {
         known => {
             let named = known.get(..MAX_NAMED).unwrap_or(known).join(", ");
             let more = if known.len() > MAX_NAMED { ", … (kubectl config get-contexts)" } else { "" };
-            format!("pass --context with one of: {named}{more}")
+            format!("name one of these contexts: {named}{more}")
         }
     }
 }
@@ -438,11 +443,11 @@ mod tests {
             ),
             (
                 refused(two, &["nobody"]).await,
-                "nobody: context nobody not found in FILE (--kubeconfig); pass --context with one of: newyork, paris",
+                "nobody: context nobody not found in FILE (--kubeconfig); name one of these contexts: newyork, paris",
             ),
             (
                 refused(two, &[]).await,
-                "?: FILE (--kubeconfig) has no current context; pass --context with one of: newyork, paris",
+                "?: FILE (--kubeconfig) has no current context; name one of these contexts: newyork, paris",
             ),
             (
                 refused("contexts: []", &["x"]).await,

@@ -51,7 +51,19 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
         FleetCommand::Repository(command) => return crate::repository::run(command),
     };
     let (targets, unreachable) = gather(args).await;
-    let targets = choose(args, targets, annotation == FORGET_ANNOTATION)?;
+    let report_unreachable = || {
+        unreachable
+            .iter()
+            .try_for_each(|(context, error)| print(&format!("{context}: UNREACHABLE: {error}\n")))
+    };
+    let targets = match choose(args, targets, annotation == FORGET_ANNOTATION) {
+        // The member may be known in a cluster that did not answer.
+        Err(stop) if stop.exit == Exit::NotFound && !unreachable.is_empty() => {
+            report_unreachable()?;
+            return Err(Stop::new(Exit::Unreachable, stop.message));
+        }
+        chosen => chosen?,
+    };
     let value = Command { member: args.member.to_string(), reason: args.reason.clone() }.to_value();
     let mut failed = false;
     for target in &targets {
@@ -65,9 +77,7 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
         };
         print(&line)?;
     }
-    for (context, error) in &unreachable {
-        print(&format!("{context}: UNREACHABLE: {error}\n"))?;
-    }
+    report_unreachable()?;
     print(&Hints::new(&args.selected()).complete("Watch the result: flagship status -w\n"))?;
     Ok(match (failed, unreachable.is_empty()) {
         (true, _) => Exit::Failure,

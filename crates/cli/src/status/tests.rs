@@ -247,6 +247,26 @@ fn two_leaders_are_shouted() {
 }
 
 #[test]
+fn a_member_that_is_still_stopping_is_no_second_leader() {
+    let shown = |inventory: Vec<InventoryEntry>| {
+        let mut old = member("newyork", 5, "Leader", 6);
+        let status = old.status.as_mut().unwrap();
+        (status.role, status.stopping, status.inventory) = (Some("Stopping".into()), Some(6), inventory);
+        let answers =
+            [answer("newyork", vec![old]), answer("sheffield", vec![member("sheffield", 10, "Leader", 7)])];
+        let view = StatusView::new(&answers, now());
+        assert_eq!(Vec::from_iter(view.fleets[0].leaders.iter().map(|one| &one.member)), ["sheffield"]);
+        assert_eq!(view.fleets[0].alarms, Vec::<String>::new());
+        view.fleets[0].payload_alarm.clone()
+    };
+    assert_eq!(shown(Vec::new()), None);
+    assert_eq!(
+        shown(vec![entry("nginx", ObjectState::Ready)]).as_deref(),
+        Some("THE PAYLOAD MAY BE RUNNING TWICE: in newyork and sheffield")
+    );
+}
+
+#[test]
 fn disagreement_and_doubles_are_named() {
     let mut newyork = member("newyork", 5, "Standby", 6);
     newyork.status.as_mut().unwrap().leader = Some("paris".into());

@@ -50,6 +50,10 @@ impl Found<'_> {
         Witness { name: &self.name, status: self.object.status.as_ref(), renewal: self.renewal }
     }
 
+    fn is_stopping(&self) -> bool {
+        self.fresh().is_some_and(|status| status.role.as_deref() == Some(Role::Stopping.as_str()))
+    }
+
     /// Its status, unless that is no news.
     fn fresh(&self) -> Option<&MultiClusterStatus> {
         self.object.status.as_ref().filter(|_| self.silence.is_none())
@@ -103,7 +107,7 @@ impl StatusView {
 fn fleet(callsign: String, mut found: Vec<Found<'_>>, all_answered: bool, now: Timestamp) -> FleetView {
     mark(&mut found);
     let found = found.as_slice();
-    let leaders: Vec<LeaderView> = found.iter().filter_map(leader).collect();
+    let leaders = leaders(found);
     let followed = followed(found, &leaders);
     let led_last = if leaders.is_empty() && followed.is_none() { led_last(found) } else { None };
     // Whoever leads is asked first about the others, then the rest in the order of their names.
@@ -187,6 +191,15 @@ fn led_last(found: &[Found<'_>]) -> Option<LedLastView> {
         Some(LedLastView { member: one.name.clone(), term: status.held_term?, payload_objects })
     });
     led.max_by_key(|led| led.term)
+}
+
+/// A member that is stepping down counts only while no other member leads: after that, it is no split brain.
+fn leaders(found: &[Found<'_>]) -> Vec<LeaderView> {
+    let staying: Vec<LeaderView> = found.iter().filter(|one| !one.is_stopping()).filter_map(leader).collect();
+    if staying.is_empty() {
+        return found.iter().filter_map(leader).max_by_key(|leader| leader.term).into_iter().collect();
+    }
+    staying
 }
 
 fn leader(found: &Found<'_>) -> Option<LeaderView> {
@@ -408,6 +421,7 @@ fn alarms(
             member.context.is_some()
                 && !member.daemon_down
                 && member.member != leader.member
+                && member.role.as_deref() != Some(Role::Stopping.as_str())
                 && member.leader.as_ref().is_some_and(|l| *l != leader.member)
         };
         for member in members.iter().filter(follows_another) {
