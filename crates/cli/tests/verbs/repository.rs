@@ -233,7 +233,7 @@ async fn a_refusal_says_why_and_writes_nothing() {
         ("add-tenant kube", "with the cluster"),
         (&format!("add-tenant {}", "a".repeat(50)), "63 characters"),
         ("remove-cluster newyork", "manages cluster sheffield"),
-        ("remove-cluster sheffield", "last member of web.shop.eu-production"),
+        ("remove-cluster sheffield", "last member of fleet web.shop.eu-production"),
     ] {
         repository.refuses(line, why).await;
     }
