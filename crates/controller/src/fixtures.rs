@@ -178,7 +178,6 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
         recorder,
         unservable: Default::default(),
         relist: Default::default(),
-        lease_latency: crate::daemon::lease_latency::LeaseLatency::default(),
         api: Default::default(),
         capacity: Default::default(),
         shares: Default::default(),

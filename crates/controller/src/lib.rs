@@ -54,7 +54,6 @@ mod daemon {
     pub(crate) mod cluster;
     pub(crate) mod context;
     pub(crate) mod failbacks;
-    pub(crate) mod lease_latency;
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;

@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::daemon::callsigns::Callsigns;
 use crate::daemon::failbacks::Failbacks;
-use crate::daemon::lease_latency::LeaseLatency;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
 use crate::daemon::shares::Shares;
@@ -54,7 +53,6 @@ pub(crate) struct Context {
     pub observer: Arc<dyn Observer>,
     pub recorder: Recorder,
     pub relist: Relist,
-    pub lease_latency: LeaseLatency,
     pub api: SharedApi,
     pub capacity: Capacity,
     pub shares: Shares,

@@ -26,7 +26,6 @@ use tracing::{debug, info, warn};
 
 use crate::api::request::{CallError, Caller, Verb};
 use crate::daemon::context::{Context, Identity};
-use crate::daemon::lease_latency::LeaseLatency;
 use crate::daemon::relist::Relist;
 use crate::daemon::tasks::tell;
 pub(crate) use crate::replica::lease_watch::ReplicaLeaseWatch;
@@ -104,7 +103,6 @@ pub(crate) struct ReplicaLease {
     /// The resource version last seen. It outlasts a Lease that disappears.
     revision: u64,
     relist: Relist,
-    latency: LeaseLatency,
     /// This process has tried to release it, and nobody has taken it.
     is_stuck: bool,
     /// Whoever else holds it, as far as that is known.
@@ -140,7 +138,6 @@ impl ReplicaLease {
             confirmed: watch::Sender::new(None),
             revision: 0,
             relist: Relist::default(),
-            latency: LeaseLatency::default(),
             is_stuck: false,
             elsewhere,
             active,
@@ -162,11 +159,9 @@ impl ReplicaLease {
         let options = &context.options;
         let home = options.lease_namespace.as_deref().unwrap_or(&member.namespace);
         let api = Api::namespaced(context.client.clone(), home);
-        let lease =
-            Self::new(api, caller.clone(), name(&member.namespace, &member.name), options.holder.clone())
-                .on(options.node.clone())
-                .reporting_to(context.relist.clone());
-        Self { latency: context.lease_latency.clone(), ..lease }
+        Self::new(api, caller.clone(), name(&member.namespace, &member.name), options.holder.clone())
+            .on(options.node.clone())
+            .reporting_to(context.relist.clone())
     }
 
     /// Reports outages and restores of the API server to these watches.
@@ -298,15 +293,10 @@ impl ReplicaLease {
     async fn try_take(&mut self, unchanged_since: &mut Instant) -> Option<Duration> {
         let spec = self.seen.as_ref().and_then(|lease| lease.spec.as_ref());
         let unchanged = if self.is_worth_more() { Duration::MAX } else { unchanged_since.elapsed() };
-        match decide(spec, &self.holder, unchanged.saturating_sub(self.latency.allowance())) {
+        match decide(spec, &self.holder, unchanged) {
             Decision::Wait(wait) => Some(wait),
             Decision::Take => match self.deferral(unchanged) {
-                None => {
-                    if self.active.is_none() && self.is_held_by_another() {
-                        self.latency.taking_over(unchanged);
-                    }
-                    self.take(unchanged_since).await
-                }
+                None => self.take(unchanged_since).await,
                 wait => wait,
             },
         }
@@ -440,9 +430,7 @@ impl ReplicaLease {
     }
 
     async fn read(&mut self) -> Result<(), CallError> {
-        let sent = Instant::now();
         let lease = self.caller.call_within(RENEWAL_TIMEOUT, Verb::Get, self.api.get_opt(&self.name)).await?;
-        self.latency.record(sent);
         self.observe(lease);
         Ok(())
     }
@@ -489,7 +477,7 @@ impl ReplicaLease {
             UNABLE_ANNOTATION,
             self.unable.as_ref().and_then(|unable| unable.borrow().clone()),
         );
-        let (params, sent) = (PostParams::default(), Instant::now());
+        let params = PostParams::default();
         let written = if self.seen.is_some() {
             self.caller
                 .call_within(RENEWAL_TIMEOUT, Verb::Update, self.api.replace(&self.name, &params, &lease))
@@ -497,7 +485,6 @@ impl ReplicaLease {
         } else {
             self.caller.call_within(RENEWAL_TIMEOUT, Verb::Create, self.api.create(&params, &lease)).await
         };
-        self.latency.record(sent);
         match written {
             Ok(lease) => {
                 self.observe(Some(lease));

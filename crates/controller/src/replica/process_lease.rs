@@ -18,7 +18,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use crate::api::request::{CallError, Caller, Verb};
-use crate::daemon::lease_latency::LeaseLatency;
 use crate::daemon::relist::Relist;
 use crate::replica::directory::{ALIVE, Directory};
 use crate::replica::record::{Claims, annotate, holder, revision};
@@ -36,28 +35,23 @@ pub(super) struct ProcessLeases {
     pub api: Api<Lease>,
     pub caller: Caller,
     pub relist: Relist,
-    pub latency: LeaseLatency,
 }
 
 impl ProcessLeases {
     async fn read(&self, name: &str) -> Result<Option<Lease>, CallError> {
-        let sent = Instant::now();
         let lease = self.caller.call_within(TIMEOUT, Verb::Get, self.api.get_opt(name)).await?;
-        self.latency.record(sent);
         self.relist.api_answered();
         Ok(lease)
     }
 
     async fn write(&self, lease: &Lease) -> Result<Lease, CallError> {
-        let (name, params, sent) = (lease.name_any(), PostParams::default(), Instant::now());
+        let (name, params) = (lease.name_any(), PostParams::default());
         let written = match lease.metadata.resource_version {
             Some(_) => {
                 self.caller.call_within(TIMEOUT, Verb::Update, self.api.replace(&name, &params, lease)).await
             }
             None => self.caller.call_within(TIMEOUT, Verb::Create, self.api.create(&params, lease)).await,
-        };
-        self.latency.record(sent);
-        let written = written?;
+        }?;
         self.relist.api_answered();
         Ok(written)
     }
@@ -81,8 +75,7 @@ impl ProcessLeases {
                 Ok(Some(mut lease)) if !holder(&lease).is_empty() => {
                     if version != lease.resource_version() {
                         (version, unchanged_since) = (lease.resource_version(), Instant::now());
-                    } else if unchanged_since.elapsed() >= LOCAL_LEASE + self.latency.allowance() {
-                        self.latency.taking_over(unchanged_since.elapsed());
+                    } else if unchanged_since.elapsed() >= LOCAL_LEASE {
                         lease.spec.get_or_insert_default().holder_identity = Some(String::new());
                         match self.write(&lease).await {
                             Ok(_) => {

@@ -66,7 +66,6 @@ impl Replicas {
             api: Api::namespaced(context.client.clone(), namespace),
             caller: Caller::new(Arc::clone(&context.observer)),
             relist: context.relist.clone(),
-            latency: context.lease_latency.clone(),
         };
         Some(Arc::new(Self {
             leases,

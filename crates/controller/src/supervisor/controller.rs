@@ -20,7 +20,6 @@ use crate::api::request::Caller;
 use crate::api::watches::watch_objects;
 use crate::api::{admission, finalizer};
 use crate::daemon::context::{Context, Identity, Options};
-use crate::daemon::lease_latency::LeaseLatency;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
 use crate::daemon::shares::Shares;
@@ -90,7 +89,6 @@ impl Controller {
             recorder,
             unservable: Default::default(),
             relist: Relist::default(),
-            lease_latency: LeaseLatency::default(),
             api: SharedApi::default(),
             capacity: Capacity::default(),
             shares: Shares::default(),

@@ -132,9 +132,6 @@ impl Worker {
             session.told_of_memory = recall.kept();
             session.recall = recall.clone();
             session.relieves = relieves;
-            let late = self.context.lease_latency.takeover_delay();
-            session.without_node_since =
-                session.without_node_since.map(|now| now.checked_sub(late).unwrap_or(now));
             session.api_node = self.shared.api_node.clone();
             let end = {
                 let look_out =

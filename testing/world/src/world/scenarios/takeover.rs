@@ -98,47 +98,6 @@ fn a_slow_api_server_moves_nothing() {
 }
 
 #[test]
-fn slow_writes_do_not_pass_the_lease_back_and_forth() {
-    for mut fleet in quorums() {
-        fleet.inject(Fault::LateWrites { up_to_ms: 4000 }, 60);
-        let (mut acting, mut takeovers) = (fleet.site().acting(), 0);
-        for _ in 0..60 {
-            fleet.stays_untouched(1);
-            takeovers += usize::from(std::mem::replace(&mut acting, fleet.site().acting()) != acting);
-        }
-        // The first late renewal can come before the waiting replica has a slow request of its own.
-        fleet.check(takeovers <= 1, &format!("at most one takeover, not {takeovers}"));
-    }
-}
-
-#[test]
-fn a_replica_that_dies_while_writes_are_slow_is_still_replaced() {
-    for mut fleet in quorums() {
-        fleet.inject(Fault::LateWrites { up_to_ms: 1200 }, 90);
-        fleet.stays_untouched(10);
-        fleet.inject(Fault::Killed(Which::Acting), 80);
-        fleet.leads_on(40);
-        // Only a replica that has taken over can stop the payload now.
-        fleet.inject(Fault::Cut(Ways::Both), 60);
-        fleet.fails_over();
-    }
-}
-
-#[test]
-fn a_replica_that_dies_in_a_partition_while_writes_are_slow_leaves_no_second_payload() {
-    for seconds in [0, 4, 7] {
-        for mut fleet in quorums() {
-            fleet.inject(Fault::LateWrites { up_to_ms: 800 }, 90);
-            fleet.stays_untouched(10);
-            fleet.inject(Fault::Cut(Ways::Both), 80);
-            fleet.run(seconds);
-            fleet.inject(Fault::Killed(Which::Acting), 80);
-            fleet.fails_over();
-        }
-    }
-}
-
-#[test]
 fn a_replica_that_terminates_during_an_outage_leaves_the_payload_to_the_other() {
     for mut fleet in quorums() {
         fleet.inject(Fault::Mute, 18);
