@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::{MultiClusterSpec, PayloadFrom};
-use flagship_payload::{Manifest, ObjectId, Owner, SourceText, parse};
+use flagship_payload::{Manifest, ObjectId, Owner, SourceText, dependencies, parse};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
@@ -75,6 +75,15 @@ impl Release {
 
     pub(crate) fn get(&self, id: &ObjectId) -> Option<&Value> {
         self.objects.iter().find(|(other, _)| other == id).map(|(_, object)| object)
+    }
+
+    /// The objects that its workloads and routes name, also those in the user's own sources.
+    pub(crate) fn dependencies(&self, namespace: &str) -> BTreeSet<ObjectId> {
+        let in_sources =
+            self.texts.iter().flat_map(|text| manifests(std::slice::from_ref(text)).unwrap_or_default());
+        let own = self.objects.iter().map(|(_, object)| object.clone());
+        let all = own.chain(in_sources.map(|manifest| Value::Object(manifest.body)));
+        all.flat_map(|object| dependencies(&id_of(&object, namespace), &object).into_keys()).collect()
     }
 
     pub(crate) fn insert(&mut self, object: Value, namespace: &str) {
@@ -218,6 +227,15 @@ fn manifests(texts: &[SourceText]) -> Result<Vec<Manifest>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_workload_in_the_users_own_source_has_dependencies_too() {
+        let text = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: {spec: \
+                    {containers: [{name: web, envFrom: [{secretRef: {name: key}}]}]}}}}";
+        let texts = vec![SourceText { origin: "ConfigMap web".into(), text: text.into() }];
+        let needed = Release { texts, ..Release::default() }.dependencies("shop");
+        assert!(needed.iter().any(|id| id.kind == "Secret" && id.name == "key"), "{needed:?}");
+    }
 
     #[test]
     fn secrets_stay_out_of_the_multicluster_and_every_string_survives() {

@@ -76,7 +76,16 @@ impl Scene {
     pub(crate) fn leader(&self) -> Result<&Found, Stop> {
         let view = &self.view;
         match view.leaders.as_slice() {
-            [one] => self.find(&one.member).ok_or_else(|| self.elsewhere(&one.member)),
+            [one] => {
+                match view.members.iter().find(|other| other.member != one.member && other.is_stopping()) {
+                    Some(old) => Err(Stop::failure(format!(
+                        "{} is the leader, but {} is still stopping its payload. Run this command again when it \
+                     has finished: flagship status -w",
+                        one.member, old.member
+                    ))),
+                    None => self.find(&one.member).ok_or_else(|| self.elsewhere(&one.member)),
+                }
+            }
             [] => match &view.followed {
                 Some(name) => Err(self.elsewhere(name)),
                 None => Err(Stop::failure(format!(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use flagship_k8s_api::MULTICLUSTER_LABEL;
-use flagship_payload::{Change, ObjectId, dependencies};
+use flagship_payload::{Change, ObjectId};
 use json_patch::merge;
 use serde_json::{Value, json};
 
@@ -93,7 +93,7 @@ impl<'a> Rollout<'a> {
         let leader = standbys.remove(
             at.ok_or_else(|| Stop::failure("the leader changed while this command ran: run it again"))?,
         );
-        let absent = unlisted(&members, [&leader.state]);
+        let absent = unlisted(&members, standbys.iter().chain([&leader]).map(|one| &one.state));
         if let Some(others) = absent.as_ref().filter(|_| scene.unreachable.is_empty()) {
             return Err(Stop::new(
                 Exit::Usage,
@@ -151,8 +151,7 @@ impl<'a> Rollout<'a> {
         if self.args.prune {
             old.ids().filter(|id| !given.contains(id)).for_each(|id| new.set(id, None));
         }
-        let needs = |id: &ObjectId| new.get(id).map(|object| dependencies(id, object)).unwrap_or_default();
-        let needed: BTreeSet<ObjectId> = new.ids().flat_map(|id| needs(id).into_keys()).collect();
+        let needed = new.dependencies(namespace);
         let removed = listed(needed.iter().filter(|id| old.get(id).is_some() && new.get(id).is_none()));
         if !removed.is_empty() {
             return Err(Stop::failure(printable(&format!(

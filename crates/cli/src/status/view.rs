@@ -230,6 +230,12 @@ pub(crate) struct MemberView {
 }
 
 impl MemberView {
+    /// Whether it is stepping down, by its own current status.
+    pub(crate) fn is_stopping(&self) -> bool {
+        let is_current = self.context.is_some() && !self.daemon_down;
+        is_current && self.role.as_deref() == Some(Role::Stopping.as_str())
+    }
+
     /// Whether it is a member still: not once it left or an operator said that it will not come back.
     pub(crate) fn counts(&self) -> bool {
         !self.forgotten && self.seen.as_ref().is_none_or(|seen| seen.state != "Left")

@@ -421,7 +421,7 @@ fn alarms(
             member.context.is_some()
                 && !member.daemon_down
                 && member.member != leader.member
-                && member.role.as_deref() != Some(Role::Stopping.as_str())
+                && !member.is_stopping()
                 && member.leader.as_ref().is_some_and(|l| *l != leader.member)
         };
         for member in members.iter().filter(follows_another) {
