@@ -44,11 +44,27 @@ pub(crate) fn pause(because: &NoPause) -> String {
     }
 }
 
+/// For a deletion that timed out. `objects` may carry a command of its own, which is then the only remedy.
+pub(crate) fn stuck(objects: &str) -> String {
+    let remedy = match objects.contains("blocked by finalizer") && !objects.contains(": kubectl ") {
+        true => ". Check the controller that is responsible for each finalizer",
+        false => "",
+    };
+    format!(
+        "deleting the payload from this cluster is stuck, which can keep another member from taking over. \
+         The daemon is waiting for the deletion of {objects}{remedy}"
+    )
+}
+
 /// Why the lead is not handed over.
 pub(crate) fn switchover(because: &NoSwitchover) -> String {
     match because {
         NoSwitchover::WrongReason(reason) => {
-            format!("{} is not a valid reason for a handover", reason.as_str())
+            format!(
+                "the daemon requested the handover with an unsupported reason ({}). This is a bug in \
+                 Flagship: please report it",
+                reason.as_str()
+            )
         }
         NoSwitchover::StopsAlready => "this member is already stepping down".into(),
         NoSwitchover::NotLeader(None) => "this member is not the leader, and no leader is known".into(),
@@ -139,7 +155,7 @@ pub(crate) fn called_off(because: &CalledOff) -> String {
         CalledOff::NotStored => {
             "the API server is unreachable, so the stop could not be recorded in the status".into()
         }
-        CalledOff::Stuck(object) => format!("{object} is stuck terminating"),
+        CalledOff::Stuck(object) => format!("the deletion of {object} timed out"),
         CalledOff::Refused(because) => because.clone(),
         CalledOff::NotTaken(successor) => {
             format!("{successor} did not announce itself as the new leader")
@@ -297,9 +313,7 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
                 switchover(because)
             )
         }
-        Waiting::Stuck(object) => {
-            format!("{object} is stuck terminating: check what its finalizers are waiting for")
-        }
+        Waiting::Stuck(object) => stuck(object),
         Waiting::OwnStop => stored("decision to stop the payload"),
         Waiting::Deleting(reason) => format!("deleting this member's payload because {}", resign(*reason)),
         Waiting::FoundingByOthers => "none of the reachable members is the leader: waiting for a member \
@@ -311,7 +325,9 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
                 minutes => format!("in about {minutes} minutes"),
             };
             let because = handover_refusal(because);
-            format!("{by} refused to hand over leadership: {because}; retrying {again}")
+            format!(
+                "the leader {by} refused to hand over leadership to this member: {because}; retrying {again}"
+            )
         }
         Waiting::Holder(holder) => {
             format!(
@@ -407,7 +423,8 @@ mod tests {
             ),
             (
                 refused(0),
-                "york refused to hand over leadership: spec.election.failback is Manual; retrying within \
+                "the leader york refused to hand over leadership to this member: \
+                 spec.election.failback is Manual; retrying within \
                  a minute",
             ),
             (refused(3), "retrying in about 3 minutes"),

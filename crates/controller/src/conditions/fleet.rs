@@ -85,9 +85,10 @@ fn without_peers(settings: &Settings) -> Condition {
         return Condition::new(ConditionType::Joined, true, "Alone", message);
     }
     let message = format!(
-        "no peer has a member of fleet {callsign} at {}, possibly because this MultiCluster uses another \
-         port (spec.port is {port}). Remove spec.port in every cluster, or set spec.serviceAddress and \
-         spec.fleet to addresses that reach port {port}",
+        "the peers at {} answered, but have no member of fleet {callsign} on the port that was dialed. If \
+         their MultiClusters set spec.port to {port}, as this one does, they listen on that port instead. \
+         Remove spec.port in every cluster, or set spec.serviceAddress and spec.fleet to addresses that \
+         reach port {port}",
         names(seeds)
     );
     Condition::new(ConditionType::Joined, false, "NoSeedAnswers", message)

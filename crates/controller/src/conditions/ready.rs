@@ -59,11 +59,7 @@ pub(crate) fn stalled(view: &View<'_>) -> Option<Condition> {
         return Some(stalled("PodsUnconfirmed", message));
     }
     if let Some(object) = &view.progress.stuck {
-        let message = format!(
-            "{object} is stuck terminating, and no other member takes over until it is gone: check what \
-             its finalizers are waiting for"
-        );
-        return Some(stalled("DeleteStuck", message));
+        return Some(stalled("DeleteStuck", reasons::stuck(object)));
     }
     if let Some(obstacle) = keeps_out(view).filter(|obstacle| obstacle.lasts && !view.removal) {
         return Some(obstacle.into_condition(ConditionType::Stalled, true));

@@ -102,7 +102,8 @@ impl View<'_> {
         let suspend = self.settings.is_some_and(|settings| settings.suspend);
         suspend.then(|| match self.leads() {
             _ if self.stall.is_some_and(|stall| stall.reason == "InvalidSpec") => {
-                "this member is suspended while its spec is invalid"
+                "the spec is invalid, so the daemon leaves the payload unchanged until you fix the error in \
+                 the Stalled condition"
             }
             true => {
                 "spec.suspend is true: the payload in this cluster is not updated, and leadership is not \

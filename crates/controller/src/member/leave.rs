@@ -157,8 +157,9 @@ impl Session {
     async fn try_remove_leftovers(&mut self) -> Result<(), String> {
         if self.copy_finds_payload() || self.original_has_payload() {
             info!(
-                "leaving the payload in its cluster, because another MultiCluster with this name may be \
-                running it"
+                "this MultiCluster is being deleted, but its payload is kept in the remote cluster \
+                 (spec.apply.kubeConfig): after a clusterctl move, the same MultiCluster in the other \
+                 management cluster may be managing that payload. No action is needed"
             );
             return self.let_go().await.map_err(|error| error.to_string());
         }

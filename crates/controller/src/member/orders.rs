@@ -143,7 +143,11 @@ impl Session {
                 node.tell(Command::Election(ElectionInput::ByRank)).await;
                 Happening::normal(
                     "ByRank",
-                    format!("an administrator re-enabled choosing the leader by rank ({reason})"),
+                    format!(
+                        "an administrator cleared any preference for this member from an earlier \
+                         switchover, so automatic failback, if enabled, may move leadership to a member \
+                         that spec.rank prefers (reason given: {reason})"
+                    ),
                 )
             }
             Ok(Asked::Forget { member: who, reason }) if *who == self.identity.member => {

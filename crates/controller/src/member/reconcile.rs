@@ -447,7 +447,12 @@ impl Session {
     async fn depart(&mut self, why: Why, reason: ResignReason, member: &Member, noted: &mut Noted) {
         if !noted.gives_up_for(why) {
             let role = member.node.snapshot().role;
-            info!(?why, ?role, "this member is withdrawing from the election");
+            let cause = match why {
+                Why::Removal => "the MultiCluster is being deleted",
+                Why::OtherFleet => "spec.callsign now names another fleet",
+                Why::Shutdown => "the daemon is shutting down",
+            };
+            info!(?why, ?role, "{cause}, so this member gives up any leadership and will not be elected");
             noted.departure = Some(Departure::new(why, role, Instant::now()));
             member.node.tell(Command::Election(ElectionInput::Retire(reason))).await;
         }
@@ -466,7 +471,9 @@ impl Session {
         if !finalizer::is_set(&object)
             && let Err(error) = finalizer::add(&self.api, &self.caller, &object).await
         {
-            warn!(%error, "the finalizer was removed from the MultiCluster and cannot be added back");
+            warn!(%error, "cannot restore the finalizer that was removed from the MultiCluster; retrying \
+                when the MultiCluster next changes. Do not delete the MultiCluster until then, because its \
+                payload may be left behind");
         }
         // Also of an object that is being deleted: what it waits for may be an order.
         self.obey(&object, member, &mut noted.orders).await;

@@ -97,7 +97,20 @@ impl Session {
     /// Reconciles the member until that ends, and does what follows from how it ended.
     async fn run(&mut self, mut member: Member) -> Option<End> {
         let outcome = self.reconcile(&mut member).await;
-        info!(?outcome, "this member is disconnecting from its fleet");
+        let cause = match &outcome {
+            Outcome::Rejoin => {
+                "in order to reconnect, for example with changed settings; no action is needed"
+            }
+            Outcome::Departed(Why::Removal) => "because its MultiCluster is being deleted",
+            Outcome::Departed(Why::OtherFleet) => "because spec.callsign now names another fleet",
+            Outcome::Departed(Why::Shutdown) | Outcome::Interrupted(End::Shutdown) => {
+                "because the daemon is shutting down"
+            }
+            Outcome::Orphaned => "because its MultiCluster is being deleted; the payload is left running",
+            Outcome::Interrupted(_) => "because this daemon pod no longer manages its MultiCluster",
+            Outcome::WorkerEnded | Outcome::Ended => "because one of its internal tasks ended",
+        };
+        info!(?outcome, "this member is disconnecting from its fleet {cause}");
         self.follow(outcome, member).await
     }
 

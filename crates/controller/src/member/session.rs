@@ -32,6 +32,7 @@ use crate::member::ends::{End, Ends};
 use crate::member::history::History;
 use crate::member::observed::Observed;
 use crate::member::running::Member;
+use crate::member::self_stop::Promised;
 use crate::payload::connection::Connections;
 use crate::payload::discovery;
 use crate::payload::progress::Progress;
@@ -206,10 +207,11 @@ impl Session {
         let left = self.history.kept.inventory.len();
         if left > 0 {
             let left = objects(left);
-            let remark = format!(
-                ". Meanwhile the payload in this cluster ({left}) is left running, and another member may \
-                 start a second copy"
-            );
+            let fate = match object.status.as_ref().and_then(Promised::of) {
+                Some(_) => "will be stopped, because Quorum mode does not let it run without a leader lease",
+                None => "is left running, and another member may start a second copy",
+            };
+            let remark = format!(". Meanwhile the payload in this cluster ({left}) {fate}");
             add_remark(&mut stall.message, &remark);
         }
         self.goes_on(stall);

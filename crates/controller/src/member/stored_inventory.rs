@@ -33,8 +33,8 @@ impl Session {
         };
         let (inventory, term) = discovery::merge(status, found.leftovers, found.term);
         let Some(error) = error else { return (inventory, term) };
-        warn!(%error, "cannot list all of the payload's objects; using the list saved in status.inventory \
-            instead");
+        warn!(%error, "cannot list all of the payload's objects; continuing with those that were found \
+            and those saved in status.inventory");
         (inventory, term.or(assumed))
     }
 }

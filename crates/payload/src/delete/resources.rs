@@ -30,7 +30,8 @@ const COLLECTION: Duration = Duration::from_millis(200);
 const BELOW: Duration = Duration::from_secs(2);
 /// What the garbage collector takes off, once all that the object owns is gone.
 const BY_COLLECTOR: &str = "foregroundDeletion";
-const LEFT_BEHIND: &str = "it has workloads, and its parent resource has not deleted it";
+const LEFT_BEHIND: &str = "it has workloads, and the resource that created it, such as a Flux \
+    Kustomization, has not deleted it. The daemon will not delete it, because that could destroy data";
 
 /// An object that is still there after its deletion was asked for.
 struct Left<'a> {
@@ -46,8 +47,8 @@ impl Left<'_> {
         let advice = || unblock::resource(self.id, self.live.as_ref().is_some_and(|live| live.is_deleting()));
         let what = match (&self.refusal, blocker) {
             (Some(refusal), None) => format!("{} ({refusal})", self.id),
-            (Some(refusal), Some(_)) => format!("{} ({refusal}; {})", self.id, advice()),
-            (None, Some(blocker)) => format!("{} ({blocker}; {})", self.id, advice()),
+            (Some(refusal), Some(_)) => format!("{} ({refusal}. {})", self.id, advice()),
+            (None, Some(blocker)) => format!("{} ({blocker}. {})", self.id, advice()),
             (None, None) if self.is_left_behind() => format!("{} ({LEFT_BEHIND})", self.id),
             (None, None) => self.id.to_string(),
         };
@@ -235,7 +236,7 @@ impl Deletion<'_> {
             let recorded = ObjectMeta { uid: uid.filter(|uid| !uid.is_empty()), ..Default::default() };
             let metadata = left.live.as_ref().map_or(&recorded, |live| &live.metadata);
             let why = match metadata.uid {
-                None => Some("its UID is unknown, so its pods cannot be found".into()),
+                None => Some("the daemon could not read it, and so cannot tell whether it has pods".into()),
                 Some(_) if left.is_left_behind() => Some(LEFT_BEHIND.into()),
                 Some(_) => self.cluster.runs_below(&Parent { id: left.id, metadata }).await,
             };

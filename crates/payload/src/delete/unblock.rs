@@ -13,12 +13,18 @@ pub(crate) fn resource(id: &ObjectId, is_terminating: bool) -> String {
     if !is_terminating {
         // The annotation would stay on the object and exempt it from every later stop.
         return format!(
-            "only if its operator keeps the data on deletion, run: kubectl delete {} --cascade=foreground --wait=false",
+            "Check that its operator keeps the data on deletion, and only then delete it yourself: kubectl \
+             delete {} --cascade=foreground --wait=false",
             arguments(id)
         );
     }
     let keep = json!({"annotations": {DELETION_ANNOTATION: "keep"}});
-    format!("once none of its pods are running, tell the daemon not to wait for it: {}", patch(id, &keep))
+    format!(
+        "Once you have checked that no pod of {} {} is running, tell the daemon to stop waiting: {}",
+        id.kind,
+        id.name,
+        patch(id, &keep)
+    )
 }
 
 /// For a workload or pod that should be gone by now.

@@ -39,7 +39,7 @@ impl Cluster {
             }
         };
         match dependent {
-            Ok(dependent) => dependent.map(|id| format!("{id} may be one of its workloads")),
+            Ok(dependent) => dependent.map(|id| format!("it may still have pods: {id} may belong to it")),
             Err(error) => Some(format!("cannot list its pods: {error}")),
         }
     }

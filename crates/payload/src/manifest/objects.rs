@@ -127,7 +127,9 @@ fn manifest(
         return Err(field("items", "list its objects under `items:`, or remove it"));
     }
     if name.is_empty() {
-        return Err(field("metadata.name", how_to_name(&body, metadata)));
+        let is_set = metadata.get("name").is_some_and(|name| !name.is_null());
+        let what = if is_set { "valid metadata.name" } else { "metadata.name" };
+        return Err(field(what, how_to_name(&body, metadata)));
     }
     let namespace = match metadata.get("namespace") {
         None | Some(Value::Null) => None,

@@ -83,9 +83,9 @@ impl Cluster {
             }
             let readiness = match live {
                 // It was removed after its work, and how that ended was seen before.
-                None if has_run && entry.state == ObjectState::Failed => {
-                    Readiness::Failed("it failed and has since been deleted".into())
-                }
+                None if has_run && entry.state == ObjectState::Failed => Readiness::Failed(
+                    "it failed and was then deleted; to rerun it, change it in the payload".into(),
+                ),
                 None if has_run => Readiness::Ready,
                 None => Readiness::InProgress("it does not exist".into()),
                 Some(live) => self.readiness(id, &serde_json::to_value(&live).unwrap_or(Value::Null)).await?,

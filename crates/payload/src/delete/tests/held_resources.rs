@@ -73,7 +73,7 @@ async fn a_possible_dependent_blocks_until_the_printed_command_is_run() {
     ] {
         let bench = scene(operator, authors, &more);
         let message = stop(&bench, 30).await.unwrap_err().to_string();
-        assert!(message.contains("Deployment default/app may be one of its workloads"), "{message}");
+        assert!(message.contains("Deployment default/app may belong to it"), "{message}");
         assert!(message.contains("' database.db.example.com main --namespace default)"), "{message}");
         let patch: Value = serde_json::from_str(message.split('\'').nth(1).unwrap()).unwrap();
         metadata(&mut bench.server.lock().unwrap(), DATABASES, "main")["annotations"] =

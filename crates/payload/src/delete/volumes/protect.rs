@@ -166,9 +166,9 @@ impl Deletion<'_> {
             }
             Err(DeleteError::Api(error)) if !error.is_transient() => {
                 let what = format!(
-                    "the owner of {} (not deleted yet, to keep the data safe: its operator keeps removing \
-                     the PVC's deletion protection. Apply deploy/extra/volumes.yaml so that the daemon can \
-                     retain the volume)",
+                    "the owner of {} (the daemon postpones that deletion to keep the data safe, because an \
+                     operator keeps removing the PVC's deletion protection. Apply \
+                     deploy/extra/volumes.yaml so that the daemon can retain the volume and continue)",
                     volume.id
                 );
                 Err(DeleteError::Stuck {
