@@ -31,7 +31,7 @@ pub struct RunArgs {
     /// Has no effect; accepted for compatibility with existing manifests
     #[arg(long, env = "FLAGSHIP_LEADER_ELECT", num_args = 0..=1, default_missing_value = "true", default_value_t = false, require_equals = true, value_name = "BOOL")]
     pub leader_elect: bool,
-    /// What to do on SIGTERM while this cluster is the leader. Quorum mode always uses `handover`, unless another replica takes over
+    /// What to do on SIGTERM while this cluster is the leader. In Quorum mode, `hold` works only if a second daemon replica is running in this cluster; without one, the daemon stops the payload and gives up leadership
     #[arg(long, env = "FLAGSHIP_ON_SHUTDOWN", value_parser = on_shutdown(), default_value = "hold")]
     pub on_shutdown: OnShutdown,
     /// What it shares with other processes.

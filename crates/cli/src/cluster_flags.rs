@@ -37,8 +37,9 @@ fn name(help: &'static str) -> Arg {
 pub(crate) fn of_run() -> [Arg; 3] {
     [
         name(
-            "This cluster's name, as in its certificate. It is the member name in every fleet whose \
-             spec.callsign (the fleet's name) starts with ./",
+            "This cluster's name, as in its certificate. Needed only if MultiClusters use one certificate \
+             for the whole cluster instead of one per fleet, which they select by writing spec.callsign as \
+             ./NAME",
         ),
         Arg::new(ADDRESS)
             .long(ADDRESS)
@@ -47,8 +48,9 @@ pub(crate) fn of_run() -> [Arg; 3] {
             .value_parser(address)
             .requires(NAME)
             .help(
-                "Address (HOST[:PORT]) where other clusters reach this one; the default \
-                 spec.serviceAddress for fleets whose callsign starts with ./",
+                "Address (HOST[:PORT]) where other clusters reach this one. It is the default \
+                 spec.serviceAddress of MultiClusters that use the cluster-wide certificate (see \
+                 --cluster-name)",
             ),
         Arg::new(PEER)
             .long(PEER)
@@ -59,8 +61,8 @@ pub(crate) fn of_run() -> [Arg; 3] {
             .action(ArgAction::Append)
             .requires(NAME)
             .help(
-                "Address (HOST[:PORT]) of another cluster or the witness; the default spec.fleet for \
-                 fleets whose callsign starts with ./",
+                "Address (HOST[:PORT]) of another cluster or the witness. It is the default peer list \
+                 (spec.fleet) of MultiClusters that use the cluster-wide certificate (see --cluster-name)",
             ),
     ]
 }

@@ -41,8 +41,8 @@ pub(crate) const HELP: &str = "\
 Exit codes:
   0  success
   1  a check or the command failed
-  2  invalid command line; nothing was changed
-  3  at least one cluster was unreachable; results from the others are printed
+  2  invalid command line, or an option is missing
+  3  at least one cluster was unreachable (`check` and `install --check` exit 1 instead)
   4  the fleet, member or file was not found";
 
 /// Why a command stopped, and what to do next.

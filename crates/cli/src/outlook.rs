@@ -90,9 +90,9 @@ pub(crate) fn outlook<'a>(
         fit.retain(|name| found(name).is_some_and(|(spec, _)| fences(spec)));
         if fit.is_empty() {
             let verdict = format!(
-                "no member would take over: {leader} would be unable to stop its payload. A standby may \
-                 then take over only if it has a beforePromote hook that fences (shuts off) {leader}, and \
-                 no standby is known to have one"
+                "no member would take over: {leader} would be unable to stop its payload, so two copies \
+                 could run. Fix the cause shown in the SplitBrainProtected condition of {leader}. \
+                 Alternatively, give the standbys a beforePromote hook that shuts {leader} off"
             );
             return bleak(verdict, &anchor("LeaderCannotStop"));
         }

@@ -10,7 +10,8 @@ use crate::exit::{Exit, Stop};
 /// Turns a field `fleet: Option<Callsign>` into the flag, as `#[command(mut_arg("fleet", flag))]`.
 pub(crate) fn flag(arg: clap::Arg) -> clap::Arg {
     arg.long("fleet").value_name("FLEET").value_parser(parse).long_help(None).help(
-        "Select one fleet by its callsign. For a callsign ./NAME, use NAMESPACE/NAME, or NAME together with -n",
+        "Select one fleet by the name that `flagship status` shows. A name of the form NAMESPACE/NAME can \
+         also be given as NAME together with -n",
     )
 }
 

@@ -473,8 +473,9 @@ fn authorities(materials: &[Material], objects: &[Located], pki: &Path) -> Vec<F
             }
             true => renewal(one, pki),
             false => format!(
-                "reissue the second certificate with the CA that signed the first. That CA is not in {}; \
-                 see {}",
+                "reissue the certificate in {} with the CA that signed the leader's certificate. The local \
+                 directory {} does not contain that CA, so find the directory that does; see {}",
+                one.origin,
                 pki.display(),
                 anchor("ForeignAuthority")
             ),

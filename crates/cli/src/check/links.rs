@@ -90,10 +90,11 @@ fn forgotten_and_alive(from: &Located, to: &Located) -> Finding {
             from.name, to.name
         ),
         format!(
-            "{} rejoins automatically once the two can connect; they retry every few seconds. If it does \
-             not rejoin: {}. To remove {} permanently, delete its MultiCluster, which stops any payload \
-             it runs: {}",
+            "decide whether {} should stay in the fleet. To keep it, restore its connection to {}, and it \
+             rejoins automatically. To find the fault: {}. To remove {} permanently, delete its \
+             MultiCluster, which stops any payload it runs: {}",
             to.name,
+            from.name,
             trace(from, to),
             to.name,
             to.command("delete")
@@ -128,7 +129,13 @@ fn beyond(from: &Located, objects: usize, unlisted: usize) -> Option<Finding> {
     Some(match (never_heard, all_else_well) {
         (true, _) => Finding::fail(
             Topic::Links,
-            format!("{message}. It has never heard from some of the unlisted members"),
+            format!(
+                "{} knows only {} of the fleet's {objects} members, so it has never heard from the rest. \
+                 They cannot be named here, because its status lists at most {} members",
+                from.name,
+                counts.all(),
+                MultiClusterStatus::MAX_MEMBERS
+            ),
             hint(),
         ),
         (false, false) => Finding::warn(
@@ -170,11 +177,12 @@ fn trace(from: &Located, to: &Located) -> String {
     match address {
         Some(address) => format!(
             "test the connection from a node of {} or the host where the daemon of {} runs: nc -vz -w 3 \
-             {} {}; also check that member's conditions: {}",
+             {} {}; also check the conditions of {}: {}",
             from.context,
             from.name,
             address.host(),
             address.port(),
+            from.name,
             from.command("describe")
         ),
         None => format!(

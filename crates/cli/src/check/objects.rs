@@ -195,16 +195,20 @@ fn names(callsign: &str, members: &Members<'_>) -> Vec<Finding> {
     for (at, (one, settings)) in members.iter().enumerate() {
         for (other, others) in &members[..at] {
             if other.name == one.name {
-                let message = format!(
-                    "{callsign}: two members are named {} (in {} and {})",
-                    one.name, other.context, one.context
-                );
+                let places = match other.context == one.context {
+                    true => format!("two MultiClusters in cluster {} join this same fleet", one.context),
+                    false => format!("in {} and {}", other.context, one.context),
+                };
+                let message = format!("{callsign}: two members are named {} ({places})", one.name);
                 // To delete the leader would stop the payload.
                 let leads = one.object.status.as_ref().is_some_and(|status| status.leading);
                 let spare = if leads { other } else { one };
                 let hint = match one.object.uses_cluster_identity() {
                     true if other.context == one.context => {
-                        format!("change the callsign of one of them: {}", edit(spare))
+                        format!(
+                            "give one of them a different spec.callsign (the name of the fleet to join): {}",
+                            edit(spare)
+                        )
                     }
                     true => "give each cluster its own --cluster-name and certificate".into(),
                     false => format!(

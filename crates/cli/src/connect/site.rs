@@ -90,8 +90,8 @@ impl Site {
             Some(Some(name)) if wanted.is_none_or(|wanted| wanted == name.as_str()) => site.name = name,
             Some(Some(name)) => {
                 return Err(Stop::failure(format!(
-                    "{context} already has the name {name} in its fleets, and this command cannot rename \
-                     it: use that name"
+                    "cannot rename a cluster that is already set up: Flagship in context {context} runs \
+                     with the cluster name {name}. Pass just {context}, without a new name"
                 )));
             }
             Some(None) if is_witness => {

@@ -67,13 +67,13 @@ pub struct Installation {
     /// Annotation to add to the Service, for example to configure its load balancer
     #[arg(long = "service-annotation", value_name = "KEY=VALUE", value_parser = annotation)]
     pub service_annotations: Vec<(String, String)>,
-    /// This cluster's name, as in its certificate; used by fleets whose callsign starts with ./
+    /// This cluster's name, as in its certificate. Needed only if MultiClusters use one certificate for the whole cluster instead of one per fleet, which they select by writing spec.callsign as ./NAME
     #[arg(long, value_name = "NAME")]
     pub cluster_name: Option<MemberName>,
-    /// Address (HOST[:PORT]) where other clusters reach this one; used by fleets whose callsign starts with ./
+    /// Address (HOST[:PORT]) where other clusters reach this one; the default for MultiClusters that use the cluster-wide certificate (see --cluster-name)
     #[arg(long, value_name = "ADDRESS", value_parser = address, requires = "cluster_name")]
     pub cluster_address: Option<PeerAddress>,
-    /// Address (HOST[:PORT]) of another cluster or the witness; used by fleets whose callsign starts with ./
+    /// Address (HOST[:PORT]) of another cluster or the witness; the default for MultiClusters that use the cluster-wide certificate (see --cluster-name)
     #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',', value_parser = address, requires = "cluster_name")]
     pub peers: Vec<PeerAddress>,
 }

@@ -36,7 +36,11 @@ pub(super) async fn tell_what_stays(member: &Found) -> Result<(), Stop> {
             let lists = [
                 ("A move keeps these", kept),
                 ("The payload has these PVCs", pvcs.collect()),
-                ("A move deletes these Services and releases their addresses", deleted),
+                (
+                    "So that traffic reaches only the new leader, a move intentionally deletes these \
+                     Services and releases their addresses",
+                    deleted,
+                ),
             ];
             let lists = lists.into_iter().filter(|(_, all)| !all.is_empty());
             lists.map(|(title, all)| format!("{title} in {name}: {}", all.join("; "))).collect()

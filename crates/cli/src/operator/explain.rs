@@ -121,8 +121,8 @@ fn outranks(one: &Found, leader: &Found) -> Option<String> {
         "it outranks the leader, but the fleet is paused, so there is no automatic failback".into()
     } else if failures >= i64::from(flagship_types::FAILURES_THAT_BAR_FAILBACK) {
         format!(
-            "the payload failed there {failures} times in a row, so automatic failback is disabled; fix \
-             the cause, then run: flagship switchover --to {}",
+            "the payload failed {failures} times in a row on {0}, so automatic failback to {0} is \
+             disabled; fix the cause, then run: flagship switchover --to {0}",
             one.name
         )
     } else {

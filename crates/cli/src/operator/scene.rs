@@ -198,9 +198,9 @@ impl Found {
                 // Left there, it would undo a later switchover once a daemon understands it.
                 self.annotate(json!({ BY_RANK_ANNOTATION: null })).await?;
                 return Err(Stop::failure(format!(
-                    "leadership is still pinned to {} by the switchover, so there is no automatic failback \
-                     to a higher-ranked member. The leader's daemon may be too old to remove the pin. In \
-                     that case, change any member's spec.rank, which also removes it",
+                    "moving leadership to {} turned off automatic failback, and that member did not confirm \
+                     in time that it is back on. Check that its daemon is reachable, and upgrade it if it \
+                     is older than this command",
                     self.name
                 )));
             }

@@ -100,7 +100,7 @@ pub(super) fn other_settings(target: &str, status: &MultiClusterStatus) -> Optio
     let differs = config.filter(|config| config.status == "False" && config.reason == "Differs")?;
     Some(format!(
         "NOTE: once {target} leads, its spec.election applies to the whole fleet. Currently, {}\n",
-        differs.message
+        differs.message.replace("this MultiCluster", target)
     ))
 }
 
@@ -275,8 +275,8 @@ fn finish(target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Sto
         print(&format!("{}\n", lead.message))?;
     }
     print(&format!(
-        "{target} stays the leader even if a higher-ranked member is healthy: only another switchover or a \
-         failure moves leadership\n"
+        "{target} stays the leader even if a higher-ranked member is healthy: a switchover turns off \
+         automatic failback. Failover still works\n"
     ))?;
     Ok(Exit::Success)
 }

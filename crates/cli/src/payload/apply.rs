@@ -162,9 +162,9 @@ impl<'a> Rollout<'a> {
         let unfinished = self.standbys.iter().find(|one| one.state.has(UNRELEASED_ANNOTATION));
         if let Some(other) = unfinished.filter(|_| old != new && !state.has(UNRELEASED_ANNOTATION)) {
             return Err(Stop::failure(self.scene.hints.complete(&format!(
-                "{} still has an unfinished release from when it was the leader, so only the current \
-                 leader has the last good payload. First copy that payload to all members: flagship payload \
-                 apply --rollback",
+                "standby {} still stores a payload update that was interrupted while it was the leader. \
+                 First replace that update with the current leader's payload, which keeps running \
+                 unchanged: flagship payload apply --rollback",
                 other.member.name
             ))));
         }

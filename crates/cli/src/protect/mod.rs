@@ -149,7 +149,8 @@ impl<'a> Protection<'a> {
                 writer.create(cluster, copy).await?;
                 if copy["kind"] == "ServiceAccount" {
                     // Kubernetes creates the default one itself, without them.
-                    writer.append(cluster, copy, "imagePullSecrets", "has the same pull secrets now").await?;
+                    let change = "updated with the imagePullSecrets that it has in the source cluster";
+                    writer.append(cluster, copy, "imagePullSecrets", change).await?;
                 }
             }
             if self.copies(at).iter().any(|copy| copy["kind"] == "Namespace") {

@@ -102,7 +102,10 @@ impl Facts<'_> {
                 let is_for_all =
                     object["spec"]["podSelector"] == json!({}) || object["spec"]["selector"] == json!({});
                 if id.kind == "Service" && !others.is_empty() {
-                    selection.errors.push(format!("{id} also selects the pods of {others}, which would lose it in a move: name those too"));
+                    selection.errors.push(format!(
+                        "{id} also selects the pods of {others}. A failover would move the Service away \
+                         from those pods: add {others} to this command's arguments"
+                    ));
                 } else if !others.is_empty() || (is_for_all && id.kind != "Service") {
                     let others = if others.is_empty() { "the whole namespace" } else { &others };
                     selection.left_out.insert(id.clone(), format!("it also applies to {others}"));

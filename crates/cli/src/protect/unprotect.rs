@@ -162,15 +162,15 @@ impl<'a> Removal<'a> {
             Some(state) if !state.is_current() && !state.is_terminating() => {
                 Ok(Err(state.why_not(ConditionType::Ready)))
             }
-            Some(state)
-                if !state.status.inventory.is_empty()
-                    || state.status.role.as_deref() == Some("Candidate") =>
-            {
-                Ok(Err("it still has a part of the payload, or takes part in an election".into()))
+            Some(state) if !state.status.inventory.is_empty() => {
+                Ok(Err("its daemon has not finished deleting the payload objects in this cluster".into()))
+            }
+            Some(state) if state.status.role.as_deref() == Some("Candidate") => {
+                Ok(Err("its daemon has not withdrawn from the current leader election yet".into()))
             }
             Some(_) => Ok(Ok(())),
         };
-        self.writer.wait(standby.context(), "the standby to step aside", is_out).await
+        self.writer.wait(standby.context(), "this standby to become safe to remove", is_out).await
     }
 
     /// In Quorum mode the leader would stop the application as soon as too many voters have left.
@@ -179,7 +179,8 @@ impl<'a> Removal<'a> {
             .update(
                 self.writer,
                 &json!({"spec": alone()}),
-                "will leave the application running, and needs no votes",
+                "set to Availability mode and deletionPolicy Orphan, so that the application keeps running \
+                 while the MultiClusters are deleted",
             )
             .await?;
         let is_free = async || {
@@ -195,7 +196,9 @@ impl<'a> Removal<'a> {
                 false => Err(state.why_not(ConditionType::Leading)),
             })
         };
-        self.writer.wait(leader.context(), "the leader to need no votes", is_free).await
+        let what = "the leader to switch to Availability mode, which keeps the application running when the \
+             standbys are removed";
+        self.writer.wait(leader.context(), what, is_free).await
     }
 
     async fn delete(&self, member: &Member) -> Result<(), Stop> {
@@ -203,7 +206,7 @@ impl<'a> Removal<'a> {
         let is_gone = async || {
             Ok(member.read().await?.map_or(Ok(()), |state| Err(state.why_not(ConditionType::Ready))))
         };
-        self.writer.wait(member.context(), "the MultiCluster to go", is_gone).await?;
+        self.writer.wait(member.context(), "the MultiCluster to be deleted", is_gone).await?;
         self.writer.changed(member.context(), &format!("{} deleted", member.named()))
     }
 
@@ -259,11 +262,13 @@ impl<'a> Removal<'a> {
         }
         say(match is_applied {
             true => {
-                "These files are in effect. Now delete them, and any other files only once the MultiClusters are gone: \
-                     the application keeps running where it is."
+                "The clusters already use the exported settings. Now delete the MultiCluster manifests \
+                 from your Git repository. Once the MultiClusters are gone from the clusters, delete their \
+                 payload and RBAC manifests too. The application keeps running where it is."
             }
             false => {
-                "Do not delete the MultiClusters yet. Apply these files first, then export again to see whether they are in effect."
+                "Do not delete the MultiClusters yet. Apply the exported files first, then run this command \
+                 again to confirm that the clusters use them."
             }
         })
     }

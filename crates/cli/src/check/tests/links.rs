@@ -98,7 +98,7 @@ fn who_has_no_room_in_the_list_of_a_large_fleet_is_not_called_unheard() {
     }
     let found = with(&mut fleet, 40, 0);
     let unheard = found.iter().filter(|(level, said)| {
-        *level == Level::Fail && said.ends_with("never heard from some of the unlisted members")
+        *level == Level::Fail && said.contains("members, so it has never heard from the rest")
     });
     assert_eq!(unheard.count(), 1, "41 objects: {found:?}");
 

@@ -28,7 +28,7 @@ pub(crate) async fn run(args: &MigrateArgs) -> Result<Exit, Stop> {
     let clusters = reach_all(&args.contexts).await?;
     let mut sites = survey(&clusters, args, "nothing was changed").await?;
     if sites.iter().all(|site| site.predecessor.all().next().is_none()) {
-        print("Nothing to migrate: no trace of the proof of concept was found.\n")?;
+        print("Nothing to migrate: the old kube-vip-multi-cluster controller was not found.\n")?;
         return Ok(Exit::Success);
     }
     // A standby starts the payload the moment its leader ends, so all lose their rights before any is stopped.
@@ -41,7 +41,10 @@ pub(crate) async fn run(args: &MigrateArgs) -> Result<Exit, Stop> {
     if !args.dry_run {
         try_join_all(sites.iter().map(|site| wait_until_gone(site.cluster, &site.predecessor.pods))).await?;
         // Only now does the payload stay where it is.
-        sites = survey(&clusters, args, "the proof of concept is stopped, but not removed").await?;
+        let outcome = "the migration is incomplete. The old kube-vip-multi-cluster controller is stopped, \
+             so your application keeps running but cannot fail over. Fix the following and run this \
+             command again";
+        sites = survey(&clusters, args, outcome).await?;
     }
     for site in &sites {
         for member in site.members.iter().filter(|member| member.is_old) {

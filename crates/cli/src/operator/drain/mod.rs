@@ -191,7 +191,11 @@ async fn verify(cluster: &Cluster, tally: &mut Tally) -> Result<(), Stop> {
     for object in objects {
         let (callsign, name) = (&object.fleet(), object.name_any());
         if Drain::of(&object).is_none() {
-            tally.fail_once(callsign, format!("{name} was created or undrained during the drain"));
+            let problem = format!(
+                "MultiCluster {name} is not marked as drained: someone created or undrained it while this \
+                 command ran. Running the drain again marks it"
+            );
+            tally.fail_once(callsign, problem);
         } else if object.status.as_ref().is_some_and(|status| status.leading) {
             tally.fail_once(callsign, format!("{name} became the leader during the drain"));
         }

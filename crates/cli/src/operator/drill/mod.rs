@@ -182,8 +182,12 @@ impl Plan<'_> {
                 }
                 Some(home) => (
                     Stop::failure(format!(
-                        "{} is the leader, but its payload is not ready or a move is still in progress",
-                        home.name
+                        "{} is the leader, but {}",
+                        home.name,
+                        match home.status.ready {
+                            true => "the drill's move away from it is still pending: wait for it to finish",
+                            false => "its payload was not ready before the timeout: check its pods",
+                        }
                     )),
                     POLL,
                 ),
@@ -235,15 +239,17 @@ impl Plan<'_> {
         }
         let Found { name, object, namespace, cluster, status, .. } = self.home;
         lines.push(format!(
-            "If {name} is not the leader, move leadership back: flagship switchover --to {}",
+            "Only if a member other than {name} ends up as the leader, move leadership back: flagship \
+             switchover --to {}",
             quoted(name)
         ));
         if !status.chosen {
             let annotation = quoted(&format!("{BY_RANK_ANNOTATION}={}", self.home.by_rank("drill")));
             let (kubectl, namespace, name) = (&cluster.kubectl, quoted(namespace), quoted(object));
             lines.push(format!(
-                "Then re-enable automatic failback to the highest-ranked member: {kubectl} annotate mc -n \
-                 {namespace} {name} {annotation}"
+                "In any case, once {} is the leader, re-enable automatic failback to the highest-ranked \
+                 member: {kubectl} annotate mc -n {namespace} {name} {annotation}",
+                self.home.name
             ));
         }
         lines.join("\n")

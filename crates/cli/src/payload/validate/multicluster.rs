@@ -88,8 +88,9 @@ fn schema_errors(body: &Value) -> Vec<FieldError> {
 fn follow_errors(spec: &MultiClusterSpec) -> impl Iterator<Item = FieldError> {
     let entries = spec.follow.iter().enumerate().filter(|_| spec.apply.kube_config.is_some());
     entries.filter(|(_, entry)| entry.addresses.is_empty() || entry.local.is_some()).map(|(at, _)| {
-        let message = "spec.apply.kubeConfig runs the payload in a remote cluster, so this entry must set \
-             `addresses` and omit `local`";
+        let message = "spec.apply.kubeConfig runs the payload in a remote cluster, so this Service cannot \
+            find the payload by itself. Set `addresses` to the IP address or DNS name of each member's \
+            payload, and omit `local`";
         FieldError::new(format!("spec.follow[{at}]"), message)
     })
 }

@@ -406,14 +406,22 @@ fn alarms(
     for (at, one) in found.iter().enumerate() {
         if let Some(other) = found[..at].iter().find(|other| other.name == one.name) {
             let remedy = match one.object.uses_cluster_identity() {
-                true if other.context == one.context => "change the callsign of one of the two MultiClusters",
+                true if other.context == one.context => {
+                    "give one of them a different spec.callsign (the name of the fleet to join)"
+                }
                 true => "give each cluster its own --cluster-name",
                 false => "recreate the MultiCluster that is not leading under another name",
             };
-            alarms.push(format!(
-                "DUPLICATE MEMBER NAME: {} exists in {} and in {}; {remedy}",
-                one.name, other.context, one.context
-            ));
+            let places = match other.context == one.context {
+                true => format!(
+                    "is used by two MultiClusters in cluster {}, {} and {}",
+                    one.context,
+                    kube::ResourceExt::name_any(other.object),
+                    kube::ResourceExt::name_any(one.object)
+                ),
+                false => format!("exists in {} and in {}", other.context, one.context),
+            };
+            alarms.push(format!("DUPLICATE MEMBER NAME: {} {places}; {remedy}", one.name));
         }
     }
     if let [leader] = leaders {
