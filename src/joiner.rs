@@ -42,8 +42,8 @@ impl Joiner for TransportJoiner {
         if address.is_some_and(|address| !address.is_unspecified()) {
             // One address is on one host: the replica that acts needs it, now or when its settings change.
             return Err(JoinError::Listen(
-                "spec.address: a standby replica does not listen on a fixed address, because the active \
-                 replica needs it"
+                "this is intended, and no action is needed: only the active replica listens on the address \
+                 in spec.address"
                     .into(),
             ));
         }

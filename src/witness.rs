@@ -8,7 +8,9 @@ use async_trait::async_trait;
 use flagship_cli::{WitnessArgs, WitnessFleet, WitnessIdentity};
 use flagship_node::{MachineConfig, Store};
 use flagship_telemetry::{Telemetry, WitnessFigures};
-use flagship_transport::{Attachment, Endpoint, Listen, RELOAD_INTERVAL, Reception, Transport};
+use flagship_transport::{
+    AttachError, Attachment, Endpoint, Listen, RELOAD_INTERVAL, Reception, TlsError, Transport,
+};
 use flagship_types::{Callsign, CloseCode, MemberName};
 use flagship_witness::{FleetSettings, Intake, IntakeSettings, Joined, Joiner, Settings, Witness};
 use tokio::task::JoinHandle;
@@ -68,7 +70,16 @@ async fn receive(transport: Transport, name: MemberName, listen: Listen, intake:
             Err(error) if error.to_string() == logged => {}
             Err(error) => {
                 logged = error.to_string();
-                error!("the witness cannot accept connections from clusters yet: {logged}; retrying");
+                let cause = match &error {
+                    AttachError::Tls(TlsError::Missing { file, .. }) => format!(
+                        "{} is missing. The witness needs its own certificate from the clusters' CA. Issue \
+                         one (flagship pki add-cluster --cluster {name} --out pki-clusters) and copy \
+                         pki-clusters/{name}/* to the directory of the missing file",
+                        file.display()
+                    ),
+                    _ => logged.clone(),
+                };
+                error!("the witness cannot accept connections from clusters yet: {cause}; retrying");
             }
         }
         tokio::time::sleep(RELOAD_INTERVAL).await;

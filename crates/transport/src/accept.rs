@@ -168,10 +168,13 @@ async fn tls_handshake(
                 if explanation.reason == RefusalReason::ForeignAuthority {
                     explanation.reason = RefusalReason::Tls;
                 }
-                explanation.sentence.push_str(&format!(
-                    " (the peer also asked for a fleet other than {}: compare spec.callsign on both sides)",
-                    state.callsign
-                ));
+                if of_a_fleet {
+                    explanation.sentence.push_str(&format!(
+                        " (the peer also asked for a fleet other than {}: compare spec.callsign on both \
+                         sides)",
+                        state.callsign
+                    ));
+                }
             }
             debug!(%remote, error = %e, "TLS handshake failed");
             Err(Refused { endpoints: vec![state], explanation: Some(explanation) })
@@ -180,11 +183,17 @@ async fn tls_handshake(
 }
 
 fn no_such_fleet(asked_for_a_fleet: bool) -> Explanation {
-    let sentence =
-        "the peer asked for a fleet that has no member at this address: compare spec.callsign on both sides";
-    let reason = match asked_for_a_fleet {
-        true => RefusalReason::Code(CloseCode::WrongCallsign),
-        false => RefusalReason::Anonymous,
+    let (reason, sentence) = match asked_for_a_fleet {
+        true => (
+            RefusalReason::Code(CloseCode::WrongCallsign),
+            "the peer asked for a fleet that has no member at this address: compare spec.callsign on both \
+             sides",
+        ),
+        false => (
+            RefusalReason::Anonymous,
+            "the peer did not name a fleet in its TLS handshake, as every member does. No action is needed \
+             if it is a health probe or a port scanner",
+        ),
     };
     Explanation { reason, sentence: sentence.into() }
 }
@@ -217,6 +226,9 @@ fn failed(error: &io::Error, own: Option<&CertificateInfo>, asked_for_a_fleet: b
     let mut explanation = explain(error, own);
     if is_anonymous(error, asked_for_a_fleet) {
         explanation.reason = RefusalReason::Anonymous;
+        explanation.sentence.push_str(
+            ". No action is needed if the peer is a health probe, a port scanner or flagship check",
+        );
     } else if is_broken(error) {
         explanation
             .sentence
@@ -293,12 +305,16 @@ impl Arrival {
     /// an end without a reason is nothing to tell people.
     fn went_away(&self, error: &io::Error) {
         let Explanation { reason, sentence } = explain(error, Some(&self.state.tls.load().info));
-        let sentence = format!("{} disconnected: {sentence}", self.remote);
         if has_gone(error) {
+            let sentence = format!(
+                "{} completed the TLS handshake and then disconnected, as flagship check does; no action \
+                 is needed",
+                self.remote
+            );
             self.state.shared.counters.handshake(false, reason.as_str());
             return debug!(sentence, "peer disconnected before opening a link");
         }
-        self.refused(reason, None, sentence);
+        self.refused(reason, None, format!("{} disconnected: {sentence}", self.remote));
     }
 
     fn refused(&self, reason: RefusalReason, peer: Option<MemberName>, sentence: String) {
@@ -356,7 +372,7 @@ impl Arrival {
                 run(state, &handle, &mut inbound, false).await;
             }
             Err(code) => {
-                let sentence = format!("{} is not accepting more links ({})", state.member, code.as_str());
+                let sentence = state.why_not_registered(code);
                 self.refuse(&outbox, &mut inbound, code, sentence, name).await;
             }
         }

@@ -29,6 +29,10 @@ use crate::resolve::{TcpFailure, connect};
 use crate::session::{First, announce, check_hello, first_frame, linger_after, run};
 use crate::tls::{Explanation, PeerCertificate, Usage, explain, explain_dial};
 
+/// The name is a hash in a fixed form, so no setting can make it invalid.
+const BAD_SERVER_NAME: &str = "this is a bug in Flagship, not a network problem, so please report it: the \
+    daemon generated an invalid TLS server name";
+
 /// Dials once and, if a link comes of it, carries it to its end.
 pub(crate) async fn dial(state: Arc<EndpointState>, address: PeerAddress) {
     let Ok(permit) = state.dials.clone().try_acquire_owned() else {
@@ -160,9 +164,8 @@ async fn open(state: &Arc<EndpointState>, address: &PeerAddress) -> Result<Open,
 }
 
 async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAddr) -> Result<Open, Failure> {
-    let name = ServerName::try_from(state.server_name.clone()).map_err(|e| {
-        Failure::unanswered(format!("cannot derive a TLS server name from the callsign: {e}"))
-    })?;
+    let name = ServerName::try_from(state.server_name.clone())
+        .map_err(|e| Failure::unanswered(format!("{BAD_SERVER_NAME}: {e}")))?;
     let connector = TlsConnector::from(state.tls.load().client.clone());
     let tls = connector
         .connect(name, CountedTcp::new(tcp, state.shared.counters.clone()))
@@ -189,9 +192,7 @@ async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAdd
         .authority(state.server_name.as_str())
         .path_and_query("/")
         .build()
-        .map_err(|e| {
-            Failure::unanswered(format!("cannot derive a TLS server name from the callsign: {e}"))
-        })?;
+        .map_err(|e| Failure::unanswered(format!("{BAD_SERVER_NAME}: {e}")))?;
     let mut client =
         FleetClient::with_origin(OneConnection(sender), origin).max_decoding_message_size(MAX_FRAME_BYTES);
     let inbound = client.link(OutboxStream(outbox.clone())).await;
@@ -225,7 +226,7 @@ async fn handshake(state: &Arc<EndpointState>, tcp: TcpStream, remote: SocketAdd
     match state.register(&hello, peer, Usage::Server, outbox.clone()) {
         Ok(handle) => Ok(Open { handle, hello, inbound, _connection: connection }),
         Err(code) => {
-            let sentence = format!("{} is not accepting more links ({})", state.member, code.as_str());
+            let sentence = state.why_not_registered(code);
             Err(refuse(&outbox, &mut inbound, code, sentence, remote).await)
         }
     }

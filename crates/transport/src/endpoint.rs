@@ -239,6 +239,18 @@ impl EndpointState {
         Ok(handle)
     }
 
+    /// Explains an error of [`Self::register`], to both ends.
+    pub(crate) fn why_not_registered(&self, code: CloseCode) -> String {
+        let member = &self.member;
+        match code {
+            CloseCode::Full => format!(
+                "{member} has reached its fixed limit of {MAX_LINKS} peer connections. The connection will \
+                 be retried; if this persists, find out what opens so many connections to {member}"
+            ),
+            code => format!("{member} dropped the new connection: {}", sentence(code)),
+        }
+    }
+
     fn trusts(&self, handle: &LinkHandle) -> bool {
         self.tls.load().trust.still_trusts(&handle.peer.chain, handle.usage, UnixTime::now())
     }
@@ -353,8 +365,9 @@ impl Links for EndpointLinks {
         }
         let Some(frame) = message_frame(&message) else {
             self.0.shared.counters.oversized.fetch_add(1, Relaxed);
-            warn!(peer = %handle.member, "did not send a message to this peer: it exceeds the protocol's \
-                size limit");
+            warn!(peer = %handle.member, "dropped one message to this peer because it exceeds the \
+                protocol's size limit. The connection stays open, and no action is needed unless this \
+                recurs: then please report it as a bug");
             return;
         };
         if handle.outbox.push(frame, Instant::now()) == Pushed::StayedFull {

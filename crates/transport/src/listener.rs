@@ -177,9 +177,9 @@ impl Listener {
                         match self.accept_on(address, port) {
                             Ok(socket) => sockets.push(socket),
                             Err(error) => warn!(%error, ?address, port, "peers can no longer connect to \
-                                this address: the daemon closed it to listen on all addresses instead, \
-                                which failed, and cannot reopen it. Check whether another process took \
-                                the port"),
+                                this address: the daemon lost the port while trying to listen on all \
+                                addresses. Stop any other process that uses the port, then restart the \
+                                daemon"),
                         }
                     }
                 })?;

@@ -45,12 +45,15 @@ impl WritePermit {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// This member does not hold the lead that the write needs.
-    #[error("a write to the payload was skipped: this member is not the leader")]
+    #[error(
+        "a write to the payload was skipped: this member is not the leader any more, or is stepping down. \
+        It writes again only as the leader, so no action is needed"
+    )]
     NotLeading,
     /// This member leads, so its payload stays: the stop that asks was called off.
     #[error(
-        "a write to the payload was skipped: this member is the leader, so its payload must keep \
-        running"
+        "the payload was not deleted, because stopping it was cancelled and this member is the leader. No \
+        action is needed"
     )]
     Leading,
     /// It is not known yet whether this member leads.

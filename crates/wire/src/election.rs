@@ -13,26 +13,41 @@ use crate::{DecodeError, pb, preflight};
 /// Why a leader does not give its lead to a member that asks for it, as the sentence that travels and that people read.
 pub fn handover_refusal(because: &NotNow) -> &str {
     match because {
-        NotNow::Unsure => "the leader has not confirmed its own leadership yet",
-        NotNow::ApiAway => "the leader's API server is unreachable, so it cannot stop its payload",
-        NotNow::Paused => "an administrator paused the fleet",
-        NotNow::Suspended => "the leader's MultiCluster is suspended (spec.suspend)",
+        NotNow::Unsure => {
+            "it is the leader, but is still confirming that with the other members. No action is needed"
+        }
+        NotNow::ApiAway => {
+            "it remains the leader because its API server is unreachable, so it cannot stop its payload"
+        }
+        NotNow::Paused => {
+            "it remains the leader while an administrator has the fleet paused (to allow a handover, run \
+             flagship resume)"
+        }
+        NotNow::Suspended => "it remains the leader while its MultiCluster is suspended (spec.suspend)",
         NotNow::Chosen => {
-            "an administrator chose the current leader, so higher-ranked members do not take over \
-             automatically"
+            "it remains the leader because an administrator chose it. No action is needed (to move \
+             leadership anyway, run flagship switchover)"
         }
         NotNow::Manual => "spec.election.failback is Manual",
-        NotNow::Unfit => "the leader does not consider the requesting member a healthy candidate",
-        NotNow::NotBetter => "the requesting member does not outrank the leader",
+        NotNow::Unfit => {
+            "it remains the leader because it sees this member as unhealthy, unreachable or not allowed to \
+             lead (if this persists, run flagship check)"
+        }
+        NotNow::NotBetter => {
+            "it remains the leader because, by its latest information, this member's spec.rank is not \
+             higher than its own. No action is needed"
+        }
         NotNow::Unfenced => {
-            "a previous leader could not stop its payload, and the requesting member has no fencing hook \
-             to stop that payload"
+            "it remains the leader because a former leader's payload may still be running, and this member \
+             has no fencing hook to stop it. Find the former leader with flagship status and stop its \
+             payload, or give this member a fencing hook"
         }
         NotNow::Revision => {
-            "the current payload revision has not been seen serving yet, so it might fail to start in \
-             another cluster"
+            "it remains the leader until the current payload revision has been seen serving, because an \
+             unproven revision might not start here. If this persists, check the rollout in the leader's \
+             cluster"
         }
-        NotNow::TooSoon => "the last handover failed",
+        NotNow::TooSoon => "it remains the leader for now because the last handover failed",
         NotNow::Said(sentence) => sentence,
     }
 }

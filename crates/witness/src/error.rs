@@ -29,10 +29,7 @@ pub enum StateError {
         source: io::Error,
     },
     /// There is a record that cannot be believed. Nothing was changed.
-    #[error("{name} {problem}. The witness cannot vote safely without its voting record. Move the file aside \
-         (mv {name} {name}.bad) and restart; the witness votes again once it has fetched the records of all \
-         other voters, or once you admit it (--admit, docs/witness.md). Do not restore an older copy: it \
-         lacks the later votes", name = file.display())]
+    #[error("{} {problem}. {}", file.display(), remedy(file, problem))]
     Unreadable {
         /// Which file.
         file: PathBuf,
@@ -67,6 +64,20 @@ impl StateError {
     pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { action, path: path.to_owned(), source }
     }
+}
+
+/// What to do about a record that cannot be read.
+fn remedy(file: &Path, problem: &FormatError) -> String {
+    if matches!(problem, FormatError::Later(_)) {
+        return "Keep the file, which is this witness's voting record, and run the newer version".into();
+    }
+    format!(
+        "The witness cannot vote safely without its voting record. Move the file aside (mv {name} \
+         {name}.bad) and restart; the witness votes again once it has fetched the records of all other \
+         voters, or once you admit it (--admit, docs/witness.md). Do not restore an older copy: it lacks \
+         the later votes",
+        name = file.display()
+    )
 }
 
 /// What to do about an error of the system, as the rest of a sentence.

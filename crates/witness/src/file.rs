@@ -129,9 +129,11 @@ impl FleetFile {
             kept.memory = Some(memory);
             return Ok(());
         }
-        let text = memory
-            .to_text()
-            .map_err(|error| StateError::io("encode the voting record for", &self.path)(error.into()))?;
+        let text = memory.to_text().map_err(|error| {
+            let bug =
+                format!("{error}. This is a bug in Flagship, not in your configuration: please report it");
+            StateError::io("encode the voting record for", &self.path)(io::Error::other(bug))
+        })?;
         // Later writes have it too, whatever becomes of this one: it may be in the file already.
         kept.memory = Some(memory.clone());
         kept.durable = None;

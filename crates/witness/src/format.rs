@@ -53,9 +53,7 @@ pub enum FormatError {
     #[error("is corrupt: checksum mismatch")]
     Checksum,
     /// Of a later version.
-    #[error(
-        "was written by a newer version of flagship (format {0}; this version reads format {FORMAT}): run the newer version"
-    )]
+    #[error("was written by a newer version of flagship (format {0}; this version reads format {FORMAT})")]
     Later(u64),
 }
 

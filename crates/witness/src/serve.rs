@@ -275,8 +275,9 @@ impl Seat {
         info!(
             "this witness has no voting record yet (it is new, or its state was lost), so it votes only \
              after fetching the records of all other voters. No action is needed unless a voter is \
-             permanently lost. In that case, make sure that no leader still relies on an earlier vote of \
-             this witness, then restart with --admit {callsign}={begun}"
+             permanently lost. In that case, an unreachable member may still be the leader through a vote \
+             that this witness has forgotten: make sure that the payload is stopped in every unreachable \
+             cluster, then restart with --admit {callsign}={begun}"
         );
         false
     }

@@ -91,7 +91,7 @@ pub enum TlsError {
 
 fn holder(callsign: &Callsign, member: &MemberName) -> String {
     if callsign.is_scoped() {
-        format!("cluster {member}")
+        format!("the cluster named {member}")
     } else {
         format!("member {member} of fleet {callsign}")
     }

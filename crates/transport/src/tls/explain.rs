@@ -34,7 +34,11 @@ pub(crate) fn explain(error: &io::Error, own: Option<&CertificateInfo>) -> Expla
 /// The same for the answer to the first message of who dialled, which also shows what is at that address.
 pub(crate) fn explain_dial(error: &io::Error, own: &CertificateInfo) -> Explanation {
     let (reason, sentence) = match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
-        Some(tls @ (Error::InvalidMessage(_) | Error::PeerIncompatible(_))) => (RefusalReason::NoMember, protocol(tls)),
+        Some(tls @ Error::InvalidMessage(_)) => {
+            let sentence = format!("{}: another service uses this address and port", protocol(tls));
+            (RefusalReason::NoMember, sentence)
+        }
+        Some(tls @ Error::PeerIncompatible(_)) => (RefusalReason::NoMember, protocol(tls)),
         // A member with such a certificate does not start.
         Some(Error::InvalidCertificate(CertificateError::Other(other))) if other.0.is::<LeafError>() => (
             RefusalReason::NoMember,
@@ -162,13 +166,9 @@ pub(crate) fn is_broken(error: &io::Error) -> bool {
 
 fn protocol(error: &Error) -> String {
     match error {
-        Error::InvalidMessage(_) => {
-            "the peer sent data that is not TLS: another service uses this address and port".to_owned()
-        }
+        Error::InvalidMessage(_) => "the peer sent data that is not TLS".to_owned(),
         Error::NoCertificatesPresented => {
-            "the peer presented no certificate. Issue one with cert-manager or SPIRE, or run: flagship pki \
-             add-member --fleet CALLSIGN --member NAME --out DIR"
-                .to_owned()
+            "the peer presented no certificate, so it is not a fleet member".to_owned()
         }
         Error::PeerIncompatible(problem) => {
             format!("the peer's TLS version or settings are incompatible (TLS 1.3 is required): {problem:?}")
