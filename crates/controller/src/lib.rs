@@ -89,6 +89,7 @@ mod member {
     pub(crate) mod pivot;
     pub(crate) mod prepare;
     pub(crate) mod probation;
+    mod promised;
     pub(crate) mod reconcile;
     pub(crate) mod record;
     pub(crate) mod refused;

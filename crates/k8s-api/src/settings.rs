@@ -139,13 +139,10 @@ impl Settings {
         if *mode != flagship_types::Mode::Quorum || count == 0 || count % 2 == 1 {
             return None;
         }
-        let lost = match tolerated(count) {
-            0 => "none".to_owned(),
-            lost => lost.to_string(),
-        };
+        let lost = tolerated(count);
         Some(format!(
-            "spec.election.voters has {count} names: the fleet tolerates the loss of {lost} of them, no \
-             more than with {}. Add another voter, for example a witness (docs/witness.md)",
+            "spec.election.voters has {count} names, and an even number adds no safety: the fleet can lose \
+             {lost} of them, the same as with {}. Add another voter, for example a witness (docs/witness.md)",
             count - 1
         ))
     }

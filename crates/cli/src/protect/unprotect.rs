@@ -96,7 +96,8 @@ impl<'a> Removal<'a> {
                 .any(|one| one.type_ == "PayloadApplied" && one.status == "True");
             if !is_applied && !state.has(ADOPTING_ANNOTATION) {
                 return Err(Stop::failure(format!(
-                    "{} has not applied the whole payload, so it would be left incomplete: {}",
+                    "unprotecting now would leave the application incomplete, because the leader, {}, reports: \
+                     {}. Run this command again when its PayloadApplied condition is True",
                     leader.name,
                     state.why_not(ConditionType::PayloadApplied)
                 )));

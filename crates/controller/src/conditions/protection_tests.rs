@@ -184,7 +184,7 @@ fn an_even_number_of_voters_is_warned_of_by_what_is_asked_for() {
     assert_eq!((status, reason.as_str()), (Some(true), "EvenVoters"), "it is in force all the same");
     for part in [
         "spec.election.voters has 2 names",
-        "the loss of none of them, no more than with 1.",
+        "can lose 0 of them, the same as with 1.",
         "a witness (docs/witness.md)",
     ] {
         assert!(message.contains(part), "{message}");

@@ -295,8 +295,8 @@ pub(crate) fn payload_applied(view: &View<'_>) -> Condition {
         }
         (false, _) if left > 0 => {
             let message = format!(
-                "this member is no longer the leader, but its payload still has {} in \
-                this cluster",
+                "this member is no longer the leader, but its payload still has {} in this cluster (see \
+                 status.inventory). The daemon normally deletes them; if they stay, the Ready condition says why",
                 objects(left)
             );
             Condition::new(which, false, "LeftBehind", message)

@@ -18,7 +18,7 @@ use crate::member::ends::End;
 use crate::member::node_config::known_members;
 use crate::member::pivot::is_moved_away;
 use crate::member::prepare::payload_rights;
-use crate::member::self_stop::Promised;
+use crate::member::promised::Promised;
 use crate::member::session::{MAX_RETRY, RETRY, Session};
 use crate::payload::demote::{CLEAR_TIMEOUT, clear};
 use crate::payload::discovery::{noted_kinds, reach};

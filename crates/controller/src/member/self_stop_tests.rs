@@ -1,7 +1,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use flagship_k8s_api::ConfigurationStatus;
 use flagship_types::Term;
+use flagship_types::{FleetConfig, Mode};
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::time::Instant;

@@ -12,7 +12,7 @@ use tracing::warn;
 use crate::daemon::context::Context;
 use crate::daemon::tasks::tell;
 use crate::member::fallback;
-use crate::member::self_stop::Promised;
+use crate::member::promised::Promised;
 use crate::payload::connection::Connections;
 use crate::payload::stops::{SOON, Trials};
 

@@ -16,7 +16,7 @@ use crate::api::memory;
 use crate::api::request::{Caller, Verb};
 use crate::daemon::tasks::until;
 use crate::member::pivot;
-use crate::member::self_stop::Promised;
+use crate::member::promised::Promised;
 use crate::member::session::{MAX_RETRY, RETRY, Session};
 use crate::payload::demote::clear;
 

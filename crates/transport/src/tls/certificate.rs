@@ -29,9 +29,9 @@ pub(crate) enum LeafError {
     /// An RSA key.
     #[error(
         "the certificate has an RSA key, but only ECDSA (P-256, P-384) and Ed25519 are supported. With \
-         cert-manager, set privateKey: {{algorithm: ECDSA, size: 256}}. Otherwise reissue it with flagship \
-         pki add-cluster if it is a cluster's certificate, or else with: flagship pki add-member --fleet \
-         CALLSIGN --member NAME --out DIR --force"
+         cert-manager, set privateKey: {{algorithm: ECDSA, size: 256}}. Otherwise reissue it (a cluster's \
+         certificate with add-cluster instead): flagship pki add-member --fleet CALLSIGN --member NAME --out \
+         DIR --force"
     )]
     Rsa,
     /// No member's name in it.

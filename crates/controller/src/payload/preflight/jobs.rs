@@ -60,9 +60,10 @@ impl Preflight {
         match self.running_jobs().await {
             Ok(jobs) if jobs.is_empty() => None,
             Ok(jobs) => Some(format!("in {member}, moving the payload interrupts {}", names(&jobs))),
-            Err(error) => {
-                Some(format!("in {member}, moving the payload may interrupt running Jobs: {error}"))
-            }
+            Err(error) => Some(format!(
+                "the payload is moving away from {member}, and its Jobs could not be listed ({error}). Any \
+                     that are running will be interrupted: check afterwards whether one must be run again"
+            )),
         }
     }
 
