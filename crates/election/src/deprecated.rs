@@ -14,7 +14,7 @@ use crate::io::{Input, Promise, ResignReason, Summary, Waiting};
 pub type Standing = Summary;
 
 /// The former first argument of [`Election::new`].
-#[deprecated(note = "pass the name to `Election::new`")]
+#[deprecated(note = "pass the `MemberName` directly to `Election::new`, in place of a `Config`")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
     /// This member.

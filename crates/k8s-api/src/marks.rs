@@ -103,13 +103,10 @@ pub struct Command {
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
     /// Not the expected JSON.
-    #[error(
-        "the value is not {{\"member\": \"NAME\", \"reason\": \"WHY\"}}: {0}; set it with `flagship \
-         fleet`"
-    )]
+    #[error("the value must be JSON of the form {{\"member\": \"NAME\", \"reason\": \"WHY\"}} ({0})")]
     Json(#[from] serde_json::Error),
     /// The member's name is no name.
-    #[error("the value has an invalid member name: {0}; set it with `flagship fleet`")]
+    #[error("the value has an invalid member name: {0}")]
     Member(#[from] flagship_types::NameError),
     /// Longer than anything `flagship fleet` writes.
     #[error("the value has {0} bytes: at most {max} are allowed", max = Command::MAX_BYTES)]

@@ -113,7 +113,7 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
     let not = |reason: &str, message: String| {
         Some(Condition::new(ConditionType::SplitBrainProtected, false, reason, message))
     };
-    let until = "Until that is fixed, another member takes over only if its spec.hooks.beforePromote hook \
+    let until = "While this lasts, another member takes over only if its spec.hooks.beforePromote hook \
         fences the leader, or if an administrator forces it to lead";
     match &view.reach {
         Reachability::Up => {}
@@ -188,8 +188,8 @@ fn beside_a_lost_replica(snapshot: &Snapshot, view: &View<'_>) -> Condition {
         }
         StandbyReplica::Unable { why } => {
             let message = format!(
-                "{granted}, and a second daemon replica is ready, but it would be unable to stop the \
-                 payload ({why}). If the active replica crashes or hangs, {alone}. {remedy}"
+                "the second daemon replica would be unable to stop the payload ({why}). If the active \
+                 replica crashes or hangs, {alone}. Fix that cause. {remedy}"
             );
             Condition::new(which, false, "StandbyCannotStop", message)
         }

@@ -223,8 +223,8 @@ impl Steps {
         let permits = self.write_permits(overtaken);
         let pruned = self.cluster.prune_kept_services(&plan, prune, &permits, SERVICE_TIMEOUT, &self.tracker);
         let Some(Err(error)) = overtaken.run_until_cancelled(pruned).await else { return kept() != before };
-        warn!(%error, "cannot delete a Service that this standby had kept for its address and no longer \
-             needs; retrying");
+        warn!(%error, "cannot delete a leftover Service on this standby; retrying. It was kept to preserve \
+             its load balancer address, which the current payload no longer needs");
         true
     }
 

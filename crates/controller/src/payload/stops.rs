@@ -152,8 +152,8 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
     let protected = conditions::get(&status.conditions, ConditionType::SplitBrainProtected);
     match protected.is_some_and(|protected| protected.reason == CANNOT_STOP) {
         true => Stops::Refused(
-            "a dry run of stopping the payload failed before the daemon restarted, and has not been \
-             repeated yet"
+            "a dry run of stopping the payload failed before the daemon restarted. The daemon will repeat \
+             the dry run, and this condition will then clear or show the cause"
                 .into(),
         ),
         false => Stops::NotAsked,

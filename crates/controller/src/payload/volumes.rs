@@ -43,8 +43,9 @@ impl Steps {
         let restored = self.cluster.restore_volumes(&self.owner, &permits, &self.tracker).await;
         let mut is_pending = restored
             .inspect_err(|error| {
-                info!(%error, "cannot finish restoring the volumes that were retained when the payload \
-                     last stopped here. They stay retained; retrying");
+                info!(%error, "cannot check whether the payload's volumes still have the deletion protection \
+                     that is added when it stops, or cannot remove that protection; retrying. Their data \
+                     is not affected");
             })
             .unwrap_or(true);
         let inventory = self.tracker.borrow().inventory.clone();

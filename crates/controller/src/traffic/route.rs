@@ -229,7 +229,8 @@ impl Route<'_> {
         if self.fleet.leader.is_none() {
             return Err(self.astray(
                 "NoLeader",
-                "still routes to the last leader, because the fleet currently has no leader",
+                "cannot follow the leader, because the fleet currently has none. Until one is elected, any \
+                 endpoints that the Service still has point to the last leader",
             ));
         }
         let mut foreign = self.slices().filter(|slice| !slices::is_own(slice, self.identity));

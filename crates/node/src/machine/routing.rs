@@ -122,7 +122,9 @@ impl Machine {
                 self.persist();
             }
             Output::Send { to, message } if self.is_anothers_vote(&message, now) => {
-                debug!(%to, ?message, "vote withheld: another process may be voting as this member");
+                debug!(%to, ?message, "did not send a vote or acknowledgement: this daemon replica no longer \
+                     holds a valid Lease, so another replica may be voting as this member. No action is \
+                     needed unless this persists");
                 self.votes_withheld += 1;
             }
             Output::Send { to, message } => {

@@ -260,7 +260,7 @@ impl Deletion<'_> {
     /// Out of the inventory: it is ours, and stays as it is.
     pub(crate) fn let_stay(&self, id: &ObjectId, why: Stay) {
         let because = match why {
-            Stay::Data => "it holds data, an address or other objects",
+            Stay::Data => "deleting it could lose data, release an IP address or delete other objects",
             Stay::Marked => "an annotation says to keep it",
             Stay::Held => "a finalizer or the API server blocks its deletion, and it runs no pods",
         };

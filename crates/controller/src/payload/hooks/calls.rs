@@ -113,7 +113,9 @@ impl Steps {
     async fn note_unpromoted(&self, unpromoted: bool) -> Result<(), String> {
         if self.told().noted != unpromoted {
             let noted = self.status.change(move |status| status.unpromoted = unpromoted).await;
-            noted.map_err(|error| format!("cannot record the hook's result in the status: {error}"))?;
+            noted.map_err(|error| {
+                format!("cannot record in the status whether the beforePromote hook is pending: {error}")
+            })?;
             self.note_told(|told| told.noted = unpromoted);
         }
         Ok(())

@@ -22,13 +22,16 @@ const KEYS: [&str; 2] = ["value", "value.yaml"];
 /// Why the other cluster cannot be asked.
 #[derive(Debug, thiserror::Error)]
 enum Unusable {
-    #[error("cannot be read: {0}")]
+    #[error("cannot be read from the daemon's own cluster: {0}")]
     Unread(kube::Error),
-    #[error("cannot be read: the request to the API server timed out")]
+    #[error("cannot be read, because the API server of the daemon's own cluster did not respond in time")]
     Mute,
     #[error("does not exist: create it (to use a different Secret, you must recreate the MultiCluster)")]
     Missing,
-    #[error("has no key {wanted} (found: {known}): set secretRef.key")]
+    #[error(
+        "has no key named \"{wanted}\" (found: {known}): add that key to the Secret (to change \
+         secretRef.key, you must recreate the MultiCluster)"
+    )]
     NoKey { wanted: String, known: String },
     #[error("is not a valid kubeconfig: {0}")]
     Invalid(String),
@@ -111,7 +114,7 @@ impl Remote {
         let mut keys = keys_of_secret(secret.ok_or(Unusable::Missing)?);
         let wanted: Vec<&str> = self.secret.key.as_deref().map_or(KEYS.to_vec(), |key| vec![key]);
         let text = wanted.iter().find_map(|key| keys.remove(*key));
-        text.ok_or_else(|| Unusable::NoKey { wanted: wanted.join(" or "), known: names(&keys) })
+        text.ok_or_else(|| Unusable::NoKey { wanted: wanted.join("\" or \""), known: names(&keys) })
     }
 }
 

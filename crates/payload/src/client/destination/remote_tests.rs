@@ -66,7 +66,7 @@ async fn a_secret_that_leads_nowhere_is_named_with_what_is_wrong() {
     let text = secret(&[("value", "hello".into())]);
     for (keys, key, wrong) in [
         (&nobody, None, "spec.apply.kubeConfig: Secret edge-kubeconfig does not exist"),
-        (&other, None, "has no key value or value.yaml (found: config)"),
+        (&other, None, "has no key named \"value\" or \"value.yaml\" (found: config)"),
         (&text, None, "is not a valid kubeconfig"),
     ] {
         let told = refusal(keys, key).await;
