@@ -2,8 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use flagship_k8s_api::ConfigurationStatus;
-use flagship_types::Term;
-use flagship_types::{FleetConfig, Mode};
+use flagship_types::{FleetConfig, Mode, Term};
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::time::Instant;
