@@ -10,5 +10,5 @@ pub(crate) mod force;
 pub(crate) mod history;
 pub(crate) mod pause;
 pub(crate) mod scene;
-mod survey;
+pub(crate) mod survey;
 pub(crate) mod switchover;

@@ -16,16 +16,16 @@ use crate::status::view::StatusView;
 use crate::style::{INDENT, Style, printable, wrap};
 
 /// Every fleet that was found.
-pub(super) struct Survey {
+pub(crate) struct Survey {
     /// By callsign.
-    pub(super) scenes: Vec<Scene>,
+    pub(crate) scenes: Vec<Scene>,
     /// Clusters that could not be asked, with the reason.
     pub(super) unreachable: Vec<(String, String)>,
     hints: Hints,
 }
 
 impl Survey {
-    pub(super) async fn of(args: &ClusterArgs) -> Self {
+    pub(crate) async fn of(args: &ClusterArgs) -> Self {
         let connections = connect(args).await;
         let answers = ask(&connections).await;
         let StatusView { mut fleets, unreachable, .. } = StatusView::new(&answers, Timestamp::now());

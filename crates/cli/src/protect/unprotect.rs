@@ -23,6 +23,7 @@ use crate::cluster::{Cluster, connect};
 use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, RBAC, items, kind, multiclusters};
 use crate::operator::scene::Scene;
+use crate::operator::survey::Survey;
 use crate::writer::{WriterArgs, list, say};
 
 /// Annotation on a ConfigMap that outlives the leader's MultiCluster: the objects whose marks are still to be removed.
@@ -33,6 +34,17 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
     let Some(wanted) = args.name.as_ref().or(args.choice.fleet.as_ref()) else {
         return Err(Stop::new(Exit::Usage, "name the application"));
     };
+    // `protect` takes KIND/NAME, which reads here as a fleet in another namespace.
+    if let Some(((scope, name), namespace)) = wanted.scope().zip(clusters.namespace.as_deref())
+        && scope != namespace
+    {
+        return Err(Stop::new(
+            Exit::Usage,
+            format!(
+                "{wanted} is not a fleet in namespace {namespace}. Name the fleet, not a workload: flagship unprotect {name} -n {namespace}"
+            ),
+        ));
+    }
     let scene = match Scene::look(clusters, Some(wanted)).await {
         Ok(scene) => scene,
         Err(stop) if stop.exit == Exit::NotFound && writer.export.is_none() => {
@@ -40,6 +52,11 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
             say(&format!(
                 "No MultiCluster of {wanted} is in these clusters and namespaces, so it is not protected there."
             ))?;
+            // The name may be mistyped. A repeated run must succeed, so this is no error.
+            let others = Survey::of(clusters).await.scenes;
+            if !others.is_empty() {
+                say(&format!("Still protected: {}.", listed(others.iter().map(|one| &one.view.callsign))))?;
+            }
             return Ok(Exit::Success);
         }
         Err(stop) => return Err(stop),

@@ -83,6 +83,10 @@ fn what_would_cost_service_or_data_is_refused_or_left_alone() {
             shell
                 .fails("flagship unprotect web -n shop --context sheffield", &["newyork is a member too"])
                 .await?;
+            shell.fails(&format!("flagship unprotect deploy/web {FLEET}"), &["not a workload"]).await?;
+            shell
+                .says(&format!("flagship unprotect wbe {FLEET}"), &["Still protected: ", "shop/web"])
+                .await?;
             shell.says(&format!("flagship unprotect web {FLEET}"), &["keeps running in sheffield"]).await?;
             shell.says(&format!("flagship unprotect web {FLEET}"), &["not protected"]).await?;
             shell.fails(&format!("{EAST} get deployment web"), &["NotFound"]).await?;
