@@ -175,7 +175,10 @@ pub(crate) async fn a_loss_that_cannot_be_prevented_is_an_obstacle(client: &kube
     let inventory = bench.tracker.borrow().inventory.clone();
     let refused = |found: Vec<flagship_payload::Obstacle>| -> Vec<String> {
         assert!(found.iter().all(|one| one.severity == Severity::Fatal), "{found:?}");
-        found.iter().map(|one| one.cause.split(' ').nth(1).unwrap().to_owned()).collect()
+        let pvc = |cause: &str| {
+            cause.split([' ', ',']).find(|word| word.starts_with("pt-loss/")).map(str::to_owned)
+        };
+        found.iter().map(|one| pvc(&one.cause).unwrap()).collect()
     };
     let confined =
         bench.cluster.volumes_at_risk(&bench.owner, &inventory, VolumeAccess::MayRetain(false)).await;
