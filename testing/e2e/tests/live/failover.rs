@@ -50,7 +50,7 @@ fn a_killed_leader_is_replaced_and_takes_the_lead_back() {
         sheffield.wait_leading(MINUTE).await?;
         newyork.wait_gone(MINUTE).await?;
         world.no_overlap(healed).context("the way back")?;
-        world.event(sheffield, "uperseded").await
+        world.event(sheffield, "another member has replaced this one as the leader").await
     });
 }
 
