@@ -1,9 +1,9 @@
 //! Joins a member to its fleet: the transport gives it links, the node runs on them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use async_trait::async_trait;
-use flagship_controller::{JoinError, Joined, Joiner, MemberStart, Probe, Waiting};
+use flagship_controller::{GuardSocket, JoinError, Joined, Joiner, MemberStart, Probe, Waiting};
 use flagship_transport::{AttachError, Attachment, Endpoint, Listen, TlsError, Transport};
 use flagship_types::{CloseCode, PeerAddress};
 
@@ -51,6 +51,10 @@ impl Joiner for TransportJoiner {
         let waiting = waiting.map_err(|error| join_error(&error))?;
         tracing::info!(%callsign, %member, local = %waiting.local(), "listening as a standby replica; peers are told to retry until they reach the active one");
         Ok(Waiting::new(waiting))
+    }
+
+    async fn bind_guard(&self, address: SocketAddr) -> std::io::Result<Box<dyn GuardSocket>> {
+        Ok(Box::new(tokio::net::UdpSocket::bind(address).await?))
     }
 
     async fn probe(&self, Probe { callsign, member, listen, port }: Probe) -> Result<(), JoinError> {

@@ -15,17 +15,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("flagship-wire", &["flagship-membership", "flagship-election"]),
     ("flagship-node", &["flagship-wire", "flagship-membership", "flagship-election"]),
     ("flagship-transport", &["flagship-node", "flagship-wire"]),
+    ("flagship-guard", &[]),
     ("flagship-pki", &[]),
     ("flagship-k8s-api", &[]),
     ("flagship-k8s-client", &[]),
     ("flagship-payload", &["flagship-k8s-api", "flagship-k8s-client"]),
-    ("flagship-controller", &["flagship-payload", "flagship-k8s-api", "flagship-node"]),
+    ("flagship-controller", &["flagship-payload", "flagship-k8s-api", "flagship-node", "flagship-guard"]),
     ("flagship-witness", &["flagship-node"]),
     ("flagship-telemetry", &["flagship-node"]),
     ("flagship-cli", &["flagship-k8s-api", "flagship-k8s-client", "flagship-payload", "flagship-pki"]),
     ("clusters", &[]),
     ("sim", &["flagship-node", "flagship-wire", "flagship-membership", "flagship-election"]),
-    ("world", &["flagship-controller", "flagship-node", "flagship-wire", "flagship-k8s-api"]),
+    (
+        "world",
+        &["flagship-controller", "flagship-node", "flagship-wire", "flagship-k8s-api", "flagship-guard"],
+    ),
     // The swarm runs many real nodes in one process, as the root does with one; another program measures the payload room.
     (
         "flagship-e2e",
@@ -49,8 +53,12 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
 ];
 const ROOT: &str = "flagship";
 /// Crates that must not even be reachable, by any path of normal and build dependencies.
-const UNREACHABLE: &[(&str, &[&str])] =
-    &[("flagship-types", FROM_CORES), ("flagship-membership", FROM_CORES), ("flagship-election", FROM_CORES)];
+const UNREACHABLE: &[(&str, &[&str])] = &[
+    ("flagship-types", FROM_CORES),
+    ("flagship-membership", FROM_CORES),
+    ("flagship-election", FROM_CORES),
+    ("flagship-guard", FROM_CORES),
+];
 const FROM_CORES: &[&str] = &[
     "tokio",
     "tonic",

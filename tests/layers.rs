@@ -21,6 +21,7 @@ const PAYLOAD: &[&str] = &[
     "apply",
     "preflight",
     "warm",
+    "guard",
 ];
 /// So many files may use each other in a circle.
 const CIRCLE: usize = 3;

@@ -99,6 +99,7 @@ fn record(member: usize, name: MemberName, leader: Option<&MemberName>) -> Recor
         promoted: Term::NONE,
         standby_replica: false,
         payload_unready: false,
+        guarded: false,
         takeover_seconds: 0,
     };
     Record {

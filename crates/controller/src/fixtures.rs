@@ -70,6 +70,7 @@ pub(crate) fn peer(who: &str, state: State) -> MemberSnapshot {
         fences: false,
         quorum: true,
         payload_unready: false,
+        guarded: false,
         unfit: None,
     }
 }
@@ -184,6 +185,7 @@ pub(crate) fn context(client: Client, joiner: Arc<dyn Joiner>) -> Context {
         stop_backlog: Default::default(),
         stop_schedule: Default::default(),
         failbacks: Default::default(),
+        issuer: Default::default(),
         started: tokio::time::Instant::now(),
         shutdown,
     }

@@ -7,7 +7,7 @@
 //! - `daemon`: what the daemon hands in, and what all tasks share
 //! - `api`: talking to the API server, and what happened, or does not, in words
 //! - `replica`: which replica of the daemon acts, and which one waits
-//! - `payload`: promote, demote, drift, write permits, hooks, and what was left behind
+//! - `payload`: promote, demote, drift, write permits, hooks, the guard, and what was left behind
 //! - `fencing`: the API server's own check of who may write the payload
 //! - `traffic`: Services that follow the lead
 //! - `conditions`: the status for people
@@ -39,6 +39,7 @@ mod api {
 }
 mod conditions {
     pub(crate) mod fleet;
+    pub(crate) mod guard;
     pub(crate) mod link_failures;
     pub(crate) mod obstacle;
     pub(crate) mod protection;
@@ -54,6 +55,8 @@ mod daemon {
     pub(crate) mod cluster;
     pub(crate) mod context;
     pub(crate) mod failbacks;
+    pub(crate) mod guard_issuer;
+    pub(crate) mod guard_ledger;
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;
@@ -72,6 +75,7 @@ mod fencing {
 mod fixtures;
 mod member {
     pub(crate) mod address;
+    pub(crate) mod advertised;
     pub(crate) mod cannot_join;
     pub(crate) mod departure;
     pub(crate) mod drain;
@@ -110,6 +114,7 @@ mod payload {
     pub(crate) mod discovery;
     pub(crate) mod drift;
     pub(crate) mod gates;
+    pub(crate) mod guard;
     pub(crate) mod hooks;
     pub(crate) mod preflight;
     pub(crate) mod progress;
@@ -152,8 +157,8 @@ pub use daemon::context::Options;
 #[cfg(feature = "planted-bugs")]
 pub use daemon::planted::{PlantedBug, plant};
 pub use daemon::ports::{
-    JoinError, Joined, Joiner, LeadPhase, MemberStart, ObservedCondition, Observer, PayloadResult, Probe,
-    Waiting,
+    GuardSocket, JoinError, Joined, Joiner, LeadPhase, MemberStart, ObservedCondition, Observer,
+    PayloadResult, Probe, Waiting,
 };
 pub use flagship_payload::connect;
 pub use flagship_types::OnShutdown;

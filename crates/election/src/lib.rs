@@ -49,3 +49,4 @@ pub use roles::standby::FALLBACK_DELAY;
 pub use state::free_lead::RESERVATION;
 pub use state::peer::MAX_PEERS;
 pub use vote::electors::{ABSTAIN_AFTER, MAX_NEEDED, MAX_OTHER_ELECTORS};
+pub use vote::pod_lease::PodLease;

@@ -35,6 +35,8 @@ pub enum ConditionType {
     Followed,
     /// The payload runs here, and every long-running workload has enough available pods.
     Serving,
+    /// The payload's pods stop themselves when the lease runs out. Present only while the guard is in use.
+    Guarded,
 }
 
 impl ConditionType {
@@ -53,6 +55,7 @@ impl ConditionType {
             Self::Paused => "Paused",
             Self::Followed => "Followed",
             Self::Serving => "Serving",
+            Self::Guarded => "Guarded",
         }
     }
 

@@ -11,6 +11,7 @@ mod destination;
 mod drain;
 #[allow(unreachable_pub, reason = "as below")]
 mod follow;
+mod guard;
 #[allow(unreachable_pub, reason = "as below")]
 mod health;
 #[allow(unreachable_pub, reason = "as below")]
@@ -39,6 +40,10 @@ pub use crd::{crd, crd_yaml};
 pub use destination::Destination;
 pub use drain::{DRAINED_ANNOTATION, Drain};
 pub use follow::Follow;
+pub use guard::{
+    GUARD_EXEMPT_ANNOTATION, GUARD_KEY_SECRET, GUARD_LABEL, GUARD_NAME, GUARD_PORT, GuardStatus,
+    OperatorGuard,
+};
 pub use health::{GateKey, GateRef, HealthSettings, HealthSpec, MAX_GATES};
 pub use hooks::{FailurePolicy, Hook, HookPoint, HookSettings, HookSpec, HooksSpec};
 pub use lockdown::{HookUrlPattern, Lockdown};

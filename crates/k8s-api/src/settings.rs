@@ -58,6 +58,8 @@ pub struct Settings {
     pub proposal: FleetConfig,
     /// Whether the API server refuses the writes of an old holder or term.
     pub fenced: bool,
+    /// Whether the payload's pods stop themselves when the lease runs out.
+    pub guard: bool,
     /// How often this member beats.
     pub beat_interval: Duration,
     /// The least silence before a member with one observer is suspected.
@@ -235,6 +237,7 @@ impl MultiClusterSpec {
             seeds,
             proposal,
             fenced: self.election.fencing == Some(Fencing::AdmissionPolicy),
+            guard: self.election.guard,
             beat_interval,
             silence_floor,
             apply,

@@ -214,6 +214,8 @@ pub struct ServiceRef {
 #[x_kube(
     validation = Rule::new("has(self.mode) && self.mode == 'Quorum' ? has(self.voters) && self.voters.size() > 0 : !has(self.voters) || self.voters.size() == 0")
         .message("voters is required in Quorum mode and not allowed in any other mode"),
+    validation = Rule::new("!has(self.guard) || !self.guard || (has(self.mode) && self.mode == 'Quorum')")
+        .message("guard requires Quorum mode: set mode to Quorum, or remove guard"),
 )]
 pub struct ElectionSpec {
     /// Behavior during a network partition. Availability (default): each side elects a leader. Quorum: only
@@ -243,6 +245,11 @@ pub struct ElectionSpec {
     /// rejects writes from a replaced daemon replica or an older term.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fencing: Option<Fencing>,
+    /// Quorum mode only: makes the payload's pods in this cluster stop themselves when the leader lease runs
+    /// out, even without a daemon or an API server. Every container must set its command. Changing this field
+    /// rolls the workloads. Set it in every member. Default false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guard: bool,
     /// How long to wait for the leader's daemon to restart, if it exits while its cluster is still reachable,
     /// before failing over. Default 3s; 0s fails over immediately.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::advice::{RemedyStatus, WarningStatus};
 use crate::conditions;
 use crate::configuration::ConfigurationStatus;
+use crate::guard::GuardStatus;
 use crate::orders::OrderAnswer;
 use crate::serving::ServingStatus;
 
@@ -137,6 +138,10 @@ pub struct MultiClusterStatus {
     /// standby.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serving: Option<ServingStatus>,
+    /// The state of the guard. Present while spec.election.guard is true, and afterwards until no pod in this
+    /// cluster depends on the daemon's permits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub guard: Option<GuardStatus>,
     /// The fleet configuration saved by this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configuration: Option<ConfigurationStatus>,

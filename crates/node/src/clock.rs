@@ -35,6 +35,11 @@ impl PauseDetector {
         Self { boot, wall_ms }
     }
 
+    /// The wall clock time of the last check.
+    pub(crate) fn checked_at(&self) -> u64 {
+        self.wall_ms
+    }
+
     /// Called at every turn of the loop with both clocks and the time at which the loop had meant to run at the
     /// latest. Returns how long was missed, if that is more than what is tolerated.
     pub fn observe(

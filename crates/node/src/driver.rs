@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use backon::{BackoffBuilder, ExponentialBuilder};
-use flagship_election::Directive;
+use flagship_election::{Directive, PodLease};
 use flagship_types::{CloseCode, Instant};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -57,14 +57,17 @@ pub fn spawn_machine(
     let (changes, changed) = watch::channel(0);
     let snapshot = Arc::new(ArcSwap::from_pointee(machine.snapshot(now)));
     let (records, persisted) = spawn_persister(store, events.clone());
+    let pod_lease = watch::Sender::new(None);
     let handle = NodeHandle {
         commands,
         snapshot: Arc::clone(&snapshot),
         changed,
         directive: directive_seen,
         events: events.clone(),
+        pod_lease: pod_lease.subscribe(),
     };
-    let driver = Driver { machine, links, records, events, directive, changes, snapshot, pictured_at: now };
+    let driver =
+        Driver { machine, links, records, events, directive, changes, snapshot, pod_lease, pictured_at: now };
     let task = tokio::spawn(driver.run(command_queue, link_events, persisted).instrument(span));
     (handle, from_the_start, task)
 }
@@ -77,6 +80,7 @@ struct Driver {
     directive: watch::Sender<Directive>,
     changes: watch::Sender<u64>,
     snapshot: Arc<ArcSwap<Snapshot>>,
+    pod_lease: watch::Sender<Option<(PodLease, u64)>>,
     pictured_at: Instant,
 }
 
@@ -101,6 +105,8 @@ impl Driver {
         loop {
             self.perform();
             let now = boot_now();
+            self.pod_lease
+                .send_replace(self.machine.pod_lease(now).map(|lease| (lease, pauses.checked_at())));
             let due = self.machine.next_timeout().map_or(now + TICK, |at| at.min(now + TICK)).max(now);
             let wake = tokio::select! {
                 event = link_events.recv() => event.map_or(Wake::Ended, Wake::Link),
@@ -176,6 +182,7 @@ impl Driver {
             Command::StandbyReplica(waits) => machine.standby_replica(waits, now),
             Command::PayloadUnready(unready) => machine.payload_unready(unready, now),
             Command::TakeoverSeconds(seconds) => machine.takeover_seconds(seconds, now),
+            Command::Guarded(guarded) => machine.guarded(guarded, now),
             Command::Away(grace) => machine.away(grace, now),
             Command::Leave => machine.leave(now),
             Command::Permit { purpose, reply } => {

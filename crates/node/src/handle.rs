@@ -4,12 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use flagship_election::{Directive, Input, NoForce, NoPause, NoSwitchover, Spec};
+use flagship_election::{Directive, Input, NoForce, NoPause, NoSwitchover, PodLease, Spec};
 use flagship_types::{Denied, Instant, MemberName, Pause, PeerAddress, Purpose, Term, WritePermit};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
+use crate::clock::wall_ms;
 use crate::ports::{FailedDial, Leadership, LinkRefusal, LinkWarning};
 use crate::snapshot::Snapshot;
+
+/// The loop publishes the pod lease four times a second. An older one is from before a freeze, in which the boot clock may
+/// have stopped (E8).
+const POD_LEASE_MAX_AGE_MS: u64 = 1000;
 
 /// What the object says, as far as the node reads it.
 #[derive(Debug, Clone, PartialEq)]
@@ -44,6 +49,8 @@ pub enum Command {
     PayloadUnready(bool),
     /// How much longer than the restart grace the next process of this daemon needs.
     TakeoverSeconds(u8),
+    /// Whether every pod of the payload is guarded.
+    Guarded(bool),
     /// Announce an absence to everyone; the payload runs on.
     Away(Duration),
     /// Leave the fleet for good.
@@ -144,6 +151,8 @@ pub struct NodeHandle {
     pub(crate) changed: watch::Receiver<u64>,
     pub(crate) directive: watch::Receiver<Directive>,
     pub(crate) events: broadcast::Sender<NodeEvent>,
+    /// With the wall clock time of its publication.
+    pub(crate) pod_lease: watch::Receiver<Option<(PodLease, u64)>>,
 }
 
 impl NodeHandle {
@@ -163,6 +172,13 @@ impl NodeHandle {
     /// The newest picture.
     pub fn snapshot(&self) -> Arc<Snapshot> {
         self.snapshot.load_full()
+    }
+
+    /// How long guarded pods may run; `None`: they get no permit now. Cheap enough to read for every request.
+    pub fn pod_lease(&self) -> Option<PodLease> {
+        self.pod_lease.has_changed().ok()?;
+        let (lease, published) = (*self.pod_lease.borrow())?;
+        (wall_ms().abs_diff(published) <= POD_LEASE_MAX_AGE_MS).then_some(lease)
     }
 
     /// Wakes at every change of the picture worth showing (not for ages and round trip times).

@@ -20,9 +20,9 @@ pub use flagship_election::PlantedBug as ElectionBug;
 pub use flagship_election::{
     Ascent, AscentReason, CalledOff, Diagnosis, Directive, Event as ElectionEvent, FOUNDING_WAIT,
     Input as ElectionInput, Lapse, Message as ElectionMessage, NoForce, NoPause, NoSwitchover, NotNow,
-    PREFLIGHT_TIMEOUT, PayloadGossip, Phases, PreflightEvent, PreflightInput, PreflightMessage, Presence,
-    Promise, RESERVATION, Record as ElectionRecord, Refusal, ResignReason, Restored, Spec as ElectionSpec,
-    Unfit, Verdict, Vote, VotersRefused, Waiting, WorkingState,
+    PREFLIGHT_TIMEOUT, PayloadGossip, Phases, PodLease, PreflightEvent, PreflightInput, PreflightMessage,
+    Presence, Promise, RESERVATION, Record as ElectionRecord, Refusal, ResignReason, Restored,
+    Spec as ElectionSpec, Unfit, Verdict, Vote, VotersRefused, Waiting, WorkingState,
 };
 #[cfg(feature = "planted-bugs")]
 pub use flagship_membership::PlantedBug as MembershipBug;

@@ -332,6 +332,11 @@ impl Machine {
         self.advertise(now, |metadata| metadata.takeover_seconds = seconds);
     }
 
+    /// Advertises whether every pod of the payload is guarded (E143).
+    pub fn guarded(&mut self, guarded: bool, now: Instant) {
+        self.advertise(now, |metadata| metadata.guarded = guarded);
+    }
+
     fn advertise(&mut self, now: Instant, change: impl FnOnce(&mut Metadata)) {
         change(&mut self.metadata);
         self.publish_in_turn(true, now);
@@ -399,6 +404,11 @@ impl Machine {
             }
             (None, _) => Err(Denied::Unsettled),
         }
+    }
+
+    /// How long guarded pods may run; `None`: they get no permit now.
+    pub fn pod_lease(&self, now: Instant) -> Option<election::PodLease> {
+        self.election.pod_lease(now).filter(|_| !self.name_in_use)
     }
 
     /// What a new stream says.

@@ -82,6 +82,7 @@ impl Machine {
             term: metadata.map_or(Term::NONE, |m| m.term),
             health: metadata.map_or_else(Health::default, |m| m.health),
             payload_unready: metadata.is_some_and(|m| m.payload_unready),
+            guarded: metadata.is_some_and(|m| m.guarded),
             epoch: view.epoch,
             candidate: metadata.is_some_and(|m| m.candidate),
             fences: metadata.is_some_and(|m| m.fences),

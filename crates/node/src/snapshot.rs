@@ -99,6 +99,8 @@ pub struct MemberSnapshot {
     pub health: Health,
     /// Its payload serves but is not ready, as during a rollout.
     pub payload_unready: bool,
+    /// Every pod of its payload stops itself when the lease runs out, as far as it said.
+    pub guarded: bool,
     /// Its epoch.
     pub epoch: Epoch,
     /// Whether it may lead, as far as it said.

@@ -6,6 +6,7 @@ mod apply;
 mod client;
 mod delete;
 mod dependents;
+mod guard;
 mod integrations;
 mod inventory;
 mod manifest;
@@ -31,6 +32,9 @@ pub use client::sources::{Keys, PlanError, SourceError, keys_of_config_map, keys
 pub use delete::dry_run::{TriedDelete, TriedStop};
 pub use delete::kept::MoveEffects;
 pub use flagship_types::{Denied, Purpose, WritePermit};
+pub use guard::census::{Census, LiveGuard};
+pub use guard::pod::GuardedPod;
+pub use guard::trial::{GuardTrial, TrialError};
 pub use integrations::deployer;
 pub use integrations::integration::Deployer;
 pub use inventory::entries::{Entry, Inventory};
@@ -42,6 +46,7 @@ pub use manifest::{
 };
 pub use model::catalog::{Catalog, Kind};
 pub use model::error::{ApiError, ApplyError, DeleteError, Failure, Failures, ObjectError, Stuck};
+pub use model::guard::GuardConfig;
 pub use model::object::{GroupKind, Manifest, ObjectId, Place};
 pub use model::observer::{Observer, Outcome, Verb};
 pub use model::owner::{Owner, Reach};

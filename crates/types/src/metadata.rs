@@ -99,6 +99,8 @@ pub struct Metadata {
     pub payload_unready: bool,
     /// How much longer than the restart grace the next process of its daemon needs, because it has many members to start.
     pub takeover_seconds: u8,
+    /// Every pod of its payload stops itself when the lease runs out.
+    pub guarded: bool,
 }
 
 /// After so many failed leads in a row, a member no longer takes the lead by rank: each try stops a serving payload.

@@ -57,6 +57,17 @@ pub fn pods_time(stop_grace: Duration) -> Duration {
     stop_grace.saturating_sub(STOP_MARGIN)
 }
 
+/// 0.8 D + S − 1 s, from when a renewal was sent: without a newer one, guarded pods have stopped themselves then.
+pub fn pod_permit(lease: Duration, stop_grace: Duration) -> Duration {
+    self_stop_after(lease).saturating_add(stop_grace.saturating_sub(STOP_MARGIN / 2))
+}
+
+/// (S − 4 s) / 2: how long before the end of its permit a guarded application gets SIGTERM. The rest of S lets another
+/// replica take over without disturbing it.
+pub fn pod_notice(stop_grace: Duration) -> Duration {
+    stop_grace.saturating_sub(STOP_MARGIN * 2) / 2
+}
+
 /// Never overflows, whatever somebody wrote into a status; exact for whole microseconds.
 fn percent(percent: u32, time: Duration) -> Duration {
     (time / 100).saturating_mul(percent)
@@ -138,6 +149,20 @@ mod tests {
             assert_eq!((successor_wait(ms(grace)), pods_time(ms(grace))), (ms(waits), ms(pods)));
         }
         assert_eq!(successor_wait(Duration::MAX), Duration::MAX, "nonsense does not overflow");
+    }
+
+    #[test]
+    fn guarded_pods_end_after_the_stop_and_before_a_successor() {
+        let secs = Duration::from_secs;
+        assert_eq!((pod_permit(secs(10), secs(10)), pod_notice(secs(10))), (secs(17), secs(3)));
+        for lease in [1, 2, 10, 600].map(secs) {
+            for grace in [3, 5, 10, 3600].map(secs) {
+                let permit = pod_permit(lease, grace);
+                assert!(permit > self_stop_after(lease) + pods_time(grace));
+                assert!(permit - pod_notice(grace) > self_stop_after(lease));
+                assert!(permit.mul_f64(1.05) + secs(1) < lease + successor_wait(grace));
+            }
+        }
     }
 
     #[test]

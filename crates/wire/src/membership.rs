@@ -297,6 +297,7 @@ impl From<&Metadata> for pb::Metadata {
             promoted: metadata.promoted.0,
             standby_replica: metadata.standby_replica,
             payload_unready: metadata.payload_unready,
+            guarded: metadata.guarded,
             takeover_seconds: metadata.takeover_seconds.into(),
         }
     }
@@ -335,6 +336,7 @@ impl TryFrom<pb::Metadata> for Metadata {
             promoted: Term(metadata.promoted),
             standby_replica: metadata.standby_replica,
             payload_unready: metadata.payload_unready,
+            guarded: metadata.guarded,
             takeover_seconds: u8::try_from(metadata.takeover_seconds).unwrap_or(u8::MAX),
         })
     }

@@ -44,6 +44,7 @@ fn metadata() -> Metadata {
         promoted: Term::NONE,
         standby_replica: false,
         payload_unready: false,
+        guarded: false,
         takeover_seconds: 0,
     }
 }

@@ -99,6 +99,7 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                 standby_replica,
                 payload_unready,
                 takeover_seconds,
+                guarded: takeover_seconds % 2 == 1,
             }
         },
     )

@@ -38,6 +38,9 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
     }
     new.inventory.clone_from(&old.inventory);
     new.serving.clone_from(&old.serving);
+    if let (Some(new), Some(old)) = (&mut new.guard, &old.guard) {
+        (new.pods, new.guarded_pods) = (old.pods, old.guarded_pods);
+    }
     if new.leader.is_none() {
         (new.leader, new.leader_address) = (old.leader.clone(), old.leader_address.clone());
     }

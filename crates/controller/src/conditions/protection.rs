@@ -9,6 +9,7 @@ use crate::api::lists::names;
 use crate::api::request::Reachability;
 use crate::api::status_writer::Condition;
 use crate::api::{happenings, reasons};
+use crate::conditions::guard;
 use crate::conditions::ready::read_only;
 use crate::conditions::view::{View, clock};
 use crate::fencing::fence::Fence;
@@ -51,10 +52,14 @@ pub(crate) fn split_brain_protected(view: &View<'_>) -> Condition {
         );
         return Condition::new(which, false, "NotStoredByAll", message);
     }
-    if let Some(condition) = cannot_stop(view, snapshot) {
+    if let Some(condition) = guard::protection(view, snapshot).or_else(|| cannot_stop(view, snapshot)) {
         return condition;
     }
     let mut condition = beside_a_lost_replica(snapshot, view);
+    if let Some(report) = view.progress.guard.as_ref().filter(|_| view.leads()) {
+        condition.message =
+            format!("{}. {}: see the Guarded condition", condition.message, guard::count(&report.status));
+    }
     if !view.progress.stop_backlog.is_zero() {
         condition.message = format!(
             "{}. This cluster's payloads are too many or too large to stop within \
@@ -76,6 +81,7 @@ fn lost_leader(snapshot: &Snapshot) -> Option<Condition> {
     let led = |member: &&MemberSnapshot| {
         member.name != snapshot.member
             && member.state == State::Down
+            && !member.guarded
             && matches!(member.role, Some(Role::Leader | Role::Stopping))
     };
     let lost = snapshot.members.iter().find(led)?.name.as_str();
@@ -99,6 +105,7 @@ fn overdue_stop(snapshot: &Snapshot) -> Option<Condition> {
     let former = snapshot.members.iter().find(|member| {
         member.role == Some(Role::Stopping)
             && member.term <= leader.term
+            && !member.guarded
             && !matches!(member.state, State::Down | State::Left)
     })?;
     let message = format!(
@@ -149,7 +156,8 @@ fn cannot_stop(view: &View<'_>, snapshot: &Snapshot) -> Option<Condition> {
             && member.state == State::Alive
             && matches!(member.role, Some(Role::Leader | Role::Stopping))
     };
-    let leader = snapshot.members.iter().filter(leads).find(|leader| !leader.health.api)?;
+    let leader =
+        snapshot.members.iter().filter(leads).find(|leader| !leader.health.api && !leader.guarded)?;
     let message =
         format!("the leader {} reports that it would be unable to stop its payload. {until}", leader.name);
     not("LeaderCannotStop", message)

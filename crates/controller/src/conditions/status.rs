@@ -14,6 +14,7 @@ use crate::api::memory::{self, signed};
 use crate::api::reasons;
 use crate::api::status_writer::{Condition, Picture};
 use crate::conditions::fleet::{followed, joined, leading, paused_fleet};
+use crate::conditions::guard::guarded;
 use crate::conditions::protection::{config_in_force, fenced, split_brain_protected};
 use crate::conditions::ready::{payload_applied, ready, reconciling, stalled, warnings};
 use crate::conditions::remedy;
@@ -41,6 +42,7 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
         leader: leader.map(ToString::to_string),
         failed_lead: view.snapshot.map(|snapshot| memory::failed_lead(snapshot.lapse, view.wall)),
         serving: serving_status(view),
+        guard: view.progress.guard_status(),
         lead_since: view.leader_since.filter(|_| leading).map(Time),
         members: view.snapshot.map(|snapshot| members(snapshot, view)).unwrap_or_default(),
         member_counts: view.snapshot.map(counts),
@@ -76,6 +78,7 @@ fn conditions(view: &View<'_>) -> Vec<Condition> {
         config_in_force(view),
     ];
     all.extend(fenced(view.fence));
+    all.extend(guarded(view));
     all.extend(stalled);
     all.extend(reconciling);
     all.extend(paused_fleet(view));

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::daemon::callsigns::Callsigns;
 use crate::daemon::failbacks::Failbacks;
+use crate::daemon::guard_issuer::Issuer;
 use crate::daemon::ports::{Joiner, Observer};
 use crate::daemon::relist::Relist;
 use crate::daemon::shares::Shares;
@@ -23,6 +24,12 @@ use crate::daemon::stop_schedule::StopSchedule;
 
 /// What a daemon that ends asks the others to wait for it, the default of the Away announcement.
 pub(crate) const AWAY_GRACE: Duration = Duration::from_secs(30);
+
+/// How much longer than the restart grace the next process needs to start this many members (E21). It rises in steps, so
+/// one more fleet seldom changes what all advertise.
+pub(crate) fn takeover_seconds(members: usize) -> u8 {
+    u8::try_from(members / 6).unwrap_or(u8::MAX)
+}
 
 /// How a controller works.
 #[derive(Debug, Clone)]
@@ -59,6 +66,7 @@ pub(crate) struct Context {
     pub stop_backlog: Arc<StopBacklog>,
     pub stop_schedule: StopSchedule,
     pub failbacks: Failbacks,
+    pub issuer: Issuer,
     /// The uids of members that another replica serves and this process could not join as.
     pub unservable: watch::Sender<BTreeSet<String>>,
     pub started: Instant,

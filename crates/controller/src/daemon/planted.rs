@@ -25,6 +25,10 @@ pub enum PlantedBug {
     OlderReplicaOverlooked,
     /// A member's Lease that names a process Lease is judged by its own age.
     DelegateIgnored,
+    /// Guarded pods get permits after the lease is lost.
+    PermitsWithoutLease,
+    /// A silent pod is deleted by force before its permit has ended.
+    ForcedTooEarly,
 }
 
 #[cfg(feature = "planted-bugs")]

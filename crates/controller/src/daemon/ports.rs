@@ -2,11 +2,13 @@
 //! somebody who counts. Both are implemented at the root.
 
 use std::any::Any;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flagship_k8s_api::{MultiClusterStatus, Settings};
+use flagship_k8s_api::{GuardStatus, MultiClusterStatus, Settings};
 use flagship_node::{MachineConfig, NodeEvent, NodeHandle, Store};
 use flagship_types::{Callsign, MemberName, PeerAddress};
 use tokio::sync::broadcast;
@@ -121,6 +123,30 @@ pub trait Joiner: Send + Sync {
     async fn wait_at(&self, place: Probe) -> Result<Waiting, JoinError>;
     /// Finds out whether a join would fail, without disturbing the member that runs. Changes nothing.
     async fn probe(&self, probe: Probe) -> Result<(), JoinError>;
+    /// Opens the UDP port on which guarded pods request permits.
+    async fn bind_guard(&self, _address: SocketAddr) -> io::Result<Box<dyn GuardSocket>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// The socket on which guarded pods request permits.
+#[async_trait]
+pub trait GuardSocket: Send + Sync {
+    /// Waits for a datagram. Returns its length and its sender.
+    async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
+    /// Sends a datagram, or drops it: guards repeat their requests.
+    fn reply(&self, datagram: &[u8], to: SocketAddr);
+}
+
+#[async_trait]
+impl GuardSocket for tokio::net::UdpSocket {
+    async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.recv_from(buffer).await
+    }
+
+    fn reply(&self, datagram: &[u8], to: SocketAddr) {
+        let _ = self.try_send_to(datagram, to);
+    }
 }
 
 /// How a payload operation ended.
@@ -195,6 +221,8 @@ pub trait Observer: Send + Sync {
     );
     /// How many objects of the payload exist here, as far as is known.
     fn payload_objects(&self, callsign: &Callsign, member: &MemberName, objects: usize);
+    /// How many of the payload's pods are guarded; `None`: the guard is not in use.
+    fn guard(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&GuardStatus>) {}
     /// Something of this member's work failed and is tried again.
     fn reconcile_error(&self, callsign: &Callsign, member: &MemberName);
     /// All conditions of the object with this uid; none once this process no longer acts for it.

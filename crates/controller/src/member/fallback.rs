@@ -31,7 +31,11 @@ pub(crate) fn settings(object: &MultiCluster, stored: &MultiClusterStatus) -> Op
     let relative =
         joined.as_ref().and_then(Callsign::scope).map(|(_, name)| format!("{}{name}", Callsign::RELATIVE));
     spec.callsign = relative.or(stored.callsign.clone()).or(spec.callsign);
-    spec.election = ElectionSpec { fencing: spec.election.fencing, ..ElectionSpec::default() };
+    spec.election = ElectionSpec {
+        fencing: spec.election.fencing,
+        guard: spec.election.guard,
+        ..ElectionSpec::default()
+    };
     if is_invalid(&errors, "serviceAddress") || is_invalid(&errors, "serviceRef") {
         let own = stored.members.iter().find(|member| Some(&*member.name) == object.member_name());
         spec.service_address = own.and_then(|own| own.address.clone());

@@ -19,6 +19,7 @@ use crate::member::node_config::known_members;
 use crate::member::pivot::is_moved_away;
 use crate::member::prepare::payload_rights;
 use crate::member::promised::Promised;
+use crate::member::running::Member;
 use crate::member::session::{MAX_RETRY, RETRY, Session};
 use crate::payload::demote::{CLEAR_TIMEOUT, clear};
 use crate::payload::discovery::{noted_kinds, reach};
@@ -32,6 +33,10 @@ const UNDER_WAY: &str = "deletion of this MultiCluster is on hold: spec.apply.de
     the payload is moving to another member or has no leader. Wait until a member runs it, or set \
     spec.apply.deletionPolicy to Delete";
 
+/// Why a guarded payload cannot stay behind.
+const GUARDED: &str = "deletion of this MultiCluster is on hold: spec.apply.deletionPolicy is Orphan, but guarded pods \
+    would stop without it. The daemon removes the guard first: see the Guarded condition";
+
 /// What follows from the deletion of the object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Removal {
@@ -41,6 +46,19 @@ pub(crate) enum Removal {
     Orphan,
     /// Nothing, for this reason.
     Blocked(String),
+}
+
+impl Removal {
+    /// Turns the guard off before the payload is orphaned, and holds that back until no pod needs permits.
+    pub(crate) fn without_guard(self, member: &mut Member) -> Self {
+        if self != Self::Orphan || member.progress.borrow().guard.is_none() {
+            return self;
+        }
+        if std::mem::take(&mut member.settings.guard) {
+            member.target.send_modify(|target| target.settings.guard = false);
+        }
+        Self::Blocked(GUARDED.into())
+    }
 }
 
 /// What becomes of a member whose object is being deleted, with so many objects of its payload here (E58).
@@ -113,6 +131,9 @@ pub(crate) fn keeps(
     }
     if status.stopping.is_some() {
         return Err(UNDER_WAY.to_owned());
+    }
+    if status.guard.is_some() {
+        return Err(GUARDED.to_owned());
     }
     let witness = Role::Witness.as_str();
     let is_witness = |name: &MemberName| {

@@ -115,12 +115,6 @@ pub(crate) fn machine_config(
     }
 }
 
-/// How much longer than the restart grace the next process needs to start this many members (E21). It rises in steps, so
-/// one more fleet seldom changes what all advertise.
-pub(crate) fn takeover_seconds(members: usize) -> u8 {
-    u8::try_from(members / 6).unwrap_or(u8::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

@@ -21,12 +21,13 @@ use crate::conditions::ready::read_only;
 use crate::conditions::view::{Stall, clock};
 use crate::daemon::ports::Probe;
 use crate::daemon::tasks::{AbortOnDrop, tell};
+use crate::member::advertised::Advertised;
 use crate::member::cannot_join;
 use crate::member::departure::{Departure, Why, can_hand_over};
 use crate::member::ends::End;
 use crate::member::gate_timeout::GateTimer;
 use crate::member::leave::{CANNOT_ORPHAN, Removal, removal};
-use crate::member::node_config::{Change, change, runs_under_a_lease, takeover_seconds};
+use crate::member::node_config::{Change, change, runs_under_a_lease};
 use crate::member::orders::Orders;
 use crate::member::pivot;
 use crate::member::probation::Probation;
@@ -78,9 +79,7 @@ struct Noted {
     departure: Option<Departure>,
     health: Option<Health>,
     diagnosis: Diagnosis,
-    standby_replica: bool,
-    takeover_seconds: u8,
-    payload_unready: bool,
+    advertised: Advertised,
     api_down: bool,
     stopping: Option<Term>,
     running: Option<Term>,
@@ -227,22 +226,7 @@ impl Session {
         if std::mem::replace(&mut noted.diagnosis, progress.serving.diagnosis) != noted.diagnosis {
             member.node.tell(Command::Election(ElectionInput::Diagnosis(noted.diagnosis))).await;
         }
-        let waits = matches!(
-            *self.standby_replica.borrow(),
-            StandbyReplica::On { .. } | StandbyReplica::Unable { .. }
-        );
-        if std::mem::replace(&mut noted.standby_replica, waits) != waits {
-            member.node.tell(Command::StandbyReplica(waits)).await;
-        }
-        let (others, _) = self.context.api.member(&self.identity.owner()).others();
-        let takeover = takeover_seconds(others + 1);
-        if std::mem::replace(&mut noted.takeover_seconds, takeover) != takeover {
-            member.node.tell(Command::TakeoverSeconds(takeover)).await;
-        }
-        let unready = progress.serving.available && !progress.ready;
-        if std::mem::replace(&mut noted.payload_unready, unready) != unready {
-            member.node.tell(Command::PayloadUnready(unready)).await;
-        }
+        self.advertise(member, &progress, &mut noted.advertised).await;
         let health = progress.health(!noted.api_down, gates.hold());
         if noted.health != Some(health) {
             noted.health = Some(health);
@@ -279,6 +263,7 @@ impl Session {
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
             member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
         }
+        let (others, _) = self.context.api.member(&self.identity.owner()).others();
         if noted.status_pace.is_due(others) || over.is_some() {
             self.show(Some(member), self.shown_generation(member));
         }
@@ -311,7 +296,7 @@ impl Session {
     }
 
     /// The object is being deleted.
-    async fn remove(&mut self, member: &Member, noted: &mut Noted) -> Option<Outcome> {
+    async fn remove(&mut self, member: &mut Member, noted: &mut Noted) -> Option<Outcome> {
         let is_away = |caller: &Caller| caller.reachability() != Reachability::Up;
         if self.may_stay_elsewhere() && self.elsewhere.as_ref().is_some_and(is_away) {
             return Some(Outcome::Orphaned);
@@ -324,7 +309,8 @@ impl Session {
         // With its namespace the payload goes, whatever the policy says.
         let policy = if self.is_left_to_namespace(noted) { DeletionPolicy::Delete } else { policy };
         let (snapshot, here) = (member.node.snapshot(), self.history.kept.inventory.len());
-        match self.removal_for_move(&snapshot).unwrap_or_else(|| removal(policy, &snapshot, here)) {
+        let removal = self.removal_for_move(&snapshot).unwrap_or_else(|| removal(policy, &snapshot, here));
+        match removal.without_guard(member) {
             Removal::Depart => {
                 self.stall = self.stall.take().filter(|stall| stall.reason != CANNOT_ORPHAN);
                 self.depart(Why::Removal, ResignReason::Removal, member, noted).await;

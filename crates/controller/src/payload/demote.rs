@@ -90,6 +90,7 @@ impl Steps {
         let permits = self.write_permits(overtaken).stopping(term).hurried(pods.is_some());
         match self.delete(&permits, target, pods).await {
             Ok(()) => {
+                self.await_last_permit().await;
                 let took = format_duration(began.elapsed());
                 let (gone, stayed) = gone_and_stayed(&before, &self.tracker.borrow());
                 let note = format!(

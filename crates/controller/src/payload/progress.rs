@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flagship_k8s_api::{HookPoint, InventoryEntry, JobRun, KeptObject, MultiClusterStatus, Settings};
+use flagship_k8s_api::{
+    GuardStatus, HookPoint, InventoryEntry, JobRun, KeptObject, MultiClusterStatus, Settings,
+};
 use flagship_types::{Health, MemberName, Term};
 
+use crate::payload::guard::state::GuardReport;
 use crate::payload::serving::Report;
 
 /// What the payload worker reads of the object.
@@ -83,6 +86,8 @@ pub(crate) struct Progress {
     /// The term and generation under which all of it was applied.
     pub applied: Option<(Term, i64)>,
     pub serving: Report,
+    /// `None`: the guard is not in use.
+    pub guard: Option<GuardReport>,
     /// Whether all of it is ready.
     pub ready: bool,
     /// Which objects are not ready, for people.
@@ -130,6 +135,7 @@ impl Progress {
             kept: status.kept.clone(),
             job_runs: status.job_runs.clone(),
             serving: Report::stored(status),
+            guard: status.guard.as_ref().map(GuardReport::stored),
             ..Self::default()
         }
     }
@@ -140,6 +146,11 @@ impl Progress {
         status.kept.clone_from(&self.kept);
         status.job_runs.clone_from(&self.job_runs);
         status.serving.clone_from(&self.serving.status);
+        status.guard = self.guard_status();
+    }
+
+    pub(crate) fn guard_status(&self) -> Option<GuardStatus> {
+        self.guard.as_ref().map(|report| report.status.clone())
     }
 
     /// This member's fitness to lead. `api`: its API server answers, and takes writes. If it would not take the deletes

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flagship_payload::{
     Applied, ApplyError, ApplyOptions, Checked, DeleteError, Failure, Failures, ObjectError, ObjectId, Plan,
-    Summary,
+    PlanError, Summary,
 };
 use flagship_types::{Term, format_duration};
 use tokio::time::Instant;
@@ -234,7 +234,8 @@ impl Steps {
     }
 
     async fn plan(&self, target: &Target) -> Result<Plan, Refusal> {
-        self.plan_of(target).await.map_err(|error| match error.is_transient() {
+        let plan = async { Ok(Box::pin(self.with_guards(self.plan_of(target).await?, target)).await?) };
+        plan.await.map_err(|error: PlanError| match error.is_transient() {
             true => Refusal::Failed(error.to_string()),
             false => Refusal::Invalid(reason(&error), error.to_string()),
         })

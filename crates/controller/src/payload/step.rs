@@ -19,7 +19,9 @@ use crate::api::lists::clauses;
 use crate::api::request::Caller;
 use crate::api::status_writer::StatusHandle;
 use crate::daemon::context::Context;
+use crate::daemon::guard_ledger::Ledger;
 use crate::daemon::tasks::amend;
+use crate::payload::guard::state::{Guard, GuardReport};
 use crate::payload::hooks::background::Background;
 use crate::payload::preflight::checks::Checks;
 use crate::payload::progress::{Progress, Target, Validity};
@@ -90,6 +92,7 @@ pub(crate) struct Steps {
     /// When what was refused is tried again.
     pub refusals: Mutex<Refusals>,
     pub changes: Changes,
+    pub guard: Guard,
 }
 
 /// The pauses between tries of what the API server refuses although nobody changed it. Short at first: one that has just
@@ -141,6 +144,7 @@ impl Steps {
             progress.clone(),
             happenings.clone(),
         );
+        let guard = Guard::new(context.issuer.open(node.clone(), Ledger::new(!known.inventory.is_empty())));
         let checks = Arc::new(Checks {
             progress: progress.subscribe(),
             context: Arc::clone(&context),
@@ -174,6 +178,7 @@ impl Steps {
             unanswered: Mutex::default(),
             refusals: Mutex::default(),
             changes: Changes::default(),
+            guard,
         };
         (steps, deliver, heard)
     }
@@ -186,6 +191,24 @@ impl Steps {
     /// What an earlier process knew of whether the payload has served.
     pub(crate) fn remember_serving(&self, status: &MultiClusterStatus) {
         self.report(|progress| progress.serving = Report::stored(status));
+    }
+
+    /// Pods may depend on permits although the guard has been turned off.
+    pub(crate) fn remember_guard(&self, status: &MultiClusterStatus) {
+        self.report(|progress| progress.guard = status.guard.as_ref().map(GuardReport::stored));
+    }
+
+    /// Starts the guard's tasks, unless they run.
+    pub(crate) fn use_guard(&self) {
+        self.report(|progress| progress.guard = Some(progress.guard.take().unwrap_or_default()));
+    }
+
+    pub(crate) fn guard_report(&self) -> GuardReport {
+        self.progress.borrow().guard.clone().unwrap_or_default()
+    }
+
+    pub(crate) fn report_guard(&self, change: impl FnOnce(&mut GuardReport)) {
+        self.report(|progress| progress.guard.as_mut().map_or((), change));
     }
 
     /// An earlier process asked beforePromote in vain, if the status says so.

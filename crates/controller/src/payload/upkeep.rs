@@ -137,6 +137,7 @@ impl Steps {
                 () = run.overtaken.cancelled() => return,
                 () = sleep_until(resync) => return,
                 () = upkeep.sources.changed() => return,
+                () = self.guard.replan.notified() => return,
                 () = sleep_until(look_at) => {
                     look_at = match self.look(run, news.as_ref()).await {
                         Ok(lost) => {

@@ -17,6 +17,7 @@ use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::tasks::{AbortOnDrop, amend};
 use crate::payload::arrivals::Arrivals;
 use crate::payload::demote::ends_at_once;
+use crate::payload::guard;
 use crate::payload::hooks::keys::look_after_keys;
 use crate::payload::progress::{Activity, Progress, Target};
 use crate::payload::promote::Run;
@@ -85,6 +86,7 @@ impl PayloadWorker {
         let serving = Box::pin(monitor::run(Arc::clone(&steps), targets.clone()));
         let warmth = Box::pin(keep_warm(Arc::clone(&steps), targets.clone()));
         let state = Box::pin(working_state::run(Arc::clone(&steps), steps.node.events(), targets.clone()));
+        let guard = Box::pin(guard::task::run(Arc::clone(&steps), targets.clone()));
         let worker = Self { directive: steps.node.directive(), steps, targets };
         // Boxed, or the task would hold each of them twice.
         let (work, deliver) = (Box::pin(worker.run()), Box::pin(deliver));
@@ -101,6 +103,7 @@ impl PayloadWorker {
                 () = backlog => {}
                 () = warmth => {}
                 () = keys => {}
+                () = guard => {}
             }
         };
         AbortOnDrop(tokio::spawn(task.in_current_span()))
@@ -171,6 +174,7 @@ impl PayloadWorker {
         let stopping = matches!(directive, Directive::Stop { .. });
         if running {
             self.steps.checks.capacity.withdraw();
+            self.steps.guard.account.ledger().is_closed = false;
         }
         self.steps.report(|progress| {
             progress.settled = false;

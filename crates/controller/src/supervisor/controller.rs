@@ -95,6 +95,7 @@ impl Controller {
             stop_backlog: Arc::default(),
             stop_schedule: StopSchedule::default(),
             failbacks: Default::default(),
+            issuer: Default::default(),
             started: tokio::time::Instant::now(),
             shutdown,
         });

@@ -201,9 +201,9 @@ impl Peer {
         self.metadata().is_some_and(|metadata| stands_by(metadata.role) && metadata.term >= newest)
     }
 
-    /// It said of itself that it could not stop its payload.
+    /// It said of itself that it could not stop its payload, and its pods do not stop themselves (E143).
     pub(crate) fn cannot_stop(&self) -> bool {
-        self.metadata().is_some_and(|metadata| !metadata.health.api)
+        self.metadata().is_some_and(|metadata| !metadata.health.api && !metadata.guarded)
     }
 
     /// Whether it still holds the lead, or may: its payload may run (E110). `followed` is the term under which this

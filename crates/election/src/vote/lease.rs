@@ -62,7 +62,7 @@ impl Election {
     }
 
     /// Until when a majority of the voters has promised, of each promise what `lasts` leaves of it.
-    fn majority_until(
+    pub(super) fn majority_until(
         &self,
         lasts: fn(Duration) -> Duration,
         counts: impl Fn(&Renewal) -> bool,

@@ -2,5 +2,6 @@
 
 pub(crate) mod electors;
 mod lease;
+pub(crate) mod pod_lease;
 mod promise;
 mod voter;

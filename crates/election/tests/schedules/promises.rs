@@ -34,6 +34,7 @@ fn view(who: &str, presence: Presence, linked: bool, role: Role) -> PeerView {
         promoted: Term(5),
         standby_replica: false,
         payload_unready: false,
+        guarded: false,
         takeover_seconds: 0,
     };
     PeerView { name: name(who), presence, metadata: Some(metadata), exited: false, linked }

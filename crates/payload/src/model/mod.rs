@@ -3,6 +3,7 @@
 pub(crate) mod builtin;
 pub(crate) mod catalog;
 pub(crate) mod error;
+pub(crate) mod guard;
 pub(crate) mod json;
 pub(crate) mod load_balancer;
 pub(crate) mod object;

@@ -26,15 +26,19 @@ pub(crate) fn pods_of(id: &ObjectId, body: &Value, nodes: u64) -> u64 {
 
 /// The specification of the pods that an object makes run.
 pub(crate) fn pod_template<'a>(id: &ObjectId, body: &'a Value) -> Option<&'a Value> {
-    let path = match (id.group.as_str(), id.kind.as_str()) {
+    body.pointer(template_path(id)?).filter(|template| template["spec"].is_object())
+}
+
+/// The JSON pointer to the pod template in objects of this kind.
+pub(crate) fn template_path(id: &ObjectId) -> Option<&'static str> {
+    Some(match (id.group.as_str(), id.kind.as_str()) {
         ("apps", "Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet")
         | ("batch", "Job")
         | ("", "ReplicationController") => "/spec/template",
         ("batch", "CronJob") => "/spec/jobTemplate/spec/template",
         ("", "Pod") => "",
         _ => return None,
-    };
-    body.pointer(path).filter(|template| template["spec"].is_object())
+    })
 }
 
 /// The ConfigMaps and Secrets that a workload's pods use, optional ones included.

@@ -3,6 +3,7 @@
 pub(crate) mod adapt;
 pub(crate) mod creators;
 pub(crate) mod exported;
+pub(crate) mod guard;
 pub(crate) mod in_flight;
 pub(crate) mod object;
 pub(crate) mod outline;
@@ -22,9 +23,11 @@ use crate::integrations;
 use crate::manifest::ParseWarning;
 use crate::model::catalog::Catalog;
 use crate::model::error::ApiError;
+use crate::model::guard::strip;
 use crate::model::json::hex_hash;
 use crate::model::object::{GroupKind, Manifest, ObjectId, Place, marks};
 use crate::model::owner::{Owner, Reach};
+use crate::model::pod_template::template_path;
 use crate::model::stage::Stage;
 use crate::plan::adapt::adapt;
 use crate::plan::exported::fields::drop_assigned;
@@ -332,6 +335,7 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
         put(metadata, "annotations", APPLIED_ANNOTATION, hash.clone());
     }
     let id = ObjectId { group, kind, namespace, name };
+    let body = without_guard(&id, body);
     let stage = Stage::of(&id.group_kind());
     let (resource, namespaced) = (known.resource.clone(), known.namespaced);
     Ok(PlannedObject {
@@ -344,6 +348,14 @@ fn planned(manifest: Manifest, catalog: &Catalog, owner: &Owner) -> Result<Plann
         body: Body::new(body),
         assigned: Arc::new(assigned),
     })
+}
+
+fn without_guard(id: &ObjectId, body: Map<String, Value>) -> Map<String, Value> {
+    let mut body = Value::Object(body);
+    if let Some(template) = template_path(id).and_then(|path| body.pointer_mut(path)) {
+        strip(template);
+    }
+    body.as_object_mut().map(std::mem::take).unwrap_or_default()
 }
 
 fn unknown(manifest: Manifest, catalog: &Catalog) -> Objection {

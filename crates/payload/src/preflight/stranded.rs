@@ -9,6 +9,7 @@ use super::node_filter::{has_taint, is_down};
 use crate::client::cluster::Cluster;
 use crate::inventory::entries::Inventory;
 use crate::model::error::{ApiError, permitted};
+use crate::model::guard::{GuardConfig, applications, is_wrapped};
 use crate::model::json::{condition, is_finished, items, text};
 use crate::model::object::ObjectId;
 use crate::model::owner::Owner;
@@ -46,7 +47,7 @@ impl Cluster {
             let Some(id) = by_uid.get(text(&pod["metadata"]["uid"])) else { return };
             let node = text(&pod["spec"]["nodeName"]);
             let is_stranded = if sees_nodes { down.contains_key(node) } else { has_lost_its_node(&pod) };
-            if is_stranded && !is_finished(&pod) {
+            if is_stranded && !is_finished(&pod) && !is_guarded_and_idle(&pod) {
                 down.entry(node.to_owned()).or_default().get_or_insert_with(|| id.clone());
             }
         };
@@ -57,9 +58,16 @@ impl Cluster {
     }
 }
 
+/// Such a pod has no permit, so the daemon can delete it without its kubelet.
+fn is_guarded_and_idle(pod: &Value) -> bool {
+    GuardConfig::of(pod).is_some()
+        && applications(pod).all(is_wrapped)
+        && pod["status"]["containerStatuses"].is_null()
+}
+
 /// For an identity that may not list nodes. The node controller clears only `Ready`; a kubelet would also clear
 /// `ContainersReady`, unless a readiness gate is closed.
-pub(super) fn has_lost_its_node(pod: &Value) -> bool {
+pub(crate) fn has_lost_its_node(pod: &Value) -> bool {
     condition(pod, "Ready") == Some("False")
         && condition(pod, "ContainersReady") == Some("True")
         && items(&pod["spec"]["readinessGates"])

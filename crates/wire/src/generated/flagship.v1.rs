@@ -722,6 +722,9 @@ pub struct Metadata {
     /// How much longer than the restart grace the next process of its daemon needs. An older peer does not say so.
     #[prost(uint32, tag = "15")]
     pub takeover_seconds: u32,
+    /// Every pod of its payload stops itself when the lease runs out. An older peer does not say so.
+    #[prost(bool, tag = "16")]
+    pub guarded: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Health {

@@ -26,6 +26,7 @@ pub struct Node {
     pub life: u64,
     pub frozen: bool,
     pub takeover_seconds: u8,
+    pub guarded: bool,
     pub api: bool,
     pub valid: bool,
     pub gates: bool,
@@ -63,6 +64,7 @@ impl Node {
             life: 0,
             frozen: false,
             takeover_seconds: 0,
+            guarded: false,
             api: true,
             valid: true,
             gates: true,
@@ -163,6 +165,7 @@ impl Node {
             standby_replica: false,
             payload_unready: false,
             takeover_seconds: self.takeover_seconds,
+            guarded: self.guarded,
         })
     }
 }

@@ -1,0 +1,103 @@
+//! Answers the guards of all members on one socket (E140, E141). It needs neither the API server nor the replica lease.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use aws_lc_rs::signature::Ed25519KeyPair;
+use flagship_guard::{Answer, MAX_PACKET, Request};
+use flagship_node::{NodeHandle, PodLease, boot_now};
+use flagship_payload::GuardConfig;
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+use tracing::debug;
+
+use crate::daemon::guard_ledger::Ledger;
+use crate::daemon::planted::{self, PlantedBug};
+use crate::daemon::ports::GuardSocket;
+use crate::daemon::tasks::AbortOnDrop;
+
+/// Keeps a socket that fails for good from taking a whole core.
+const AFTER_ERROR: Duration = Duration::from_millis(10);
+
+type Accounts = Arc<Mutex<Vec<Weak<Account>>>>;
+
+/// The daemon's side of the guard. It starts when the first member needs it.
+#[derive(Default)]
+pub(crate) struct Issuer {
+    accounts: Accounts,
+    pub serving: OnceCell<Serving>,
+    /// What new pods are given, and when that was read.
+    pub config: tokio::sync::Mutex<Option<(GuardConfig, Instant)>>,
+}
+
+pub(crate) struct Serving {
+    pub seed: Vec<u8>,
+    pub public_key: String,
+    pub _task: AbortOnDrop,
+}
+
+/// One member's guarded pods. They get permits for as long as it exists.
+pub(crate) struct Account {
+    node: NodeHandle,
+    ledger: Mutex<Ledger>,
+}
+
+impl Account {
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lease(&self) -> Option<PodLease> {
+        let invented = || PodLease {
+            until: boot_now() + Duration::from_secs(17),
+            notice: Duration::ZERO,
+            is_exclusive: false,
+        };
+        self.node.pod_lease().or_else(|| planted::has(PlantedBug::PermitsWithoutLease).then(invented))
+    }
+}
+
+impl Issuer {
+    pub(crate) fn open(&self, node: NodeHandle, ledger: Ledger) -> Arc<Account> {
+        let account = Arc::new(Account { node, ledger: Mutex::new(ledger) });
+        let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        accounts.retain(|account| account.strong_count() > 0);
+        accounts.push(Arc::downgrade(&account));
+        account
+    }
+
+    pub(crate) fn serve(&self, socket: Box<dyn GuardSocket>, key: Ed25519KeyPair) -> AbortOnDrop {
+        let accounts = Arc::clone(&self.accounts);
+        AbortOnDrop(tokio::spawn(async move {
+            let mut buffer = [0; MAX_PACKET];
+            loop {
+                let (length, sender) = match socket.receive(&mut buffer).await {
+                    Ok(received) => received,
+                    Err(error) => {
+                        debug!(%error, "cannot receive a guard's request");
+                        tokio::time::sleep(AFTER_ERROR).await;
+                        continue;
+                    }
+                };
+                let request = buffer.get(..length).unwrap_or_default();
+                if let Some(answer) = answer(&accounts, request) {
+                    let sign = |message: &[u8]| key.sign(message).as_ref().try_into().unwrap_or([0; 64]);
+                    socket.reply(&answer.encode(request, sign), sender);
+                }
+            }
+        }))
+    }
+}
+
+fn answer(accounts: &Accounts, request: &[u8]) -> Option<Answer> {
+    let request = Request::decode(request).ok()?;
+    if request.probe {
+        return Some(Answer::default());
+    }
+    let accounts = accounts.lock().unwrap_or_else(PoisonError::into_inner);
+    let now = boot_now();
+    accounts
+        .iter()
+        .filter_map(Weak::upgrade)
+        .find_map(|account| account.ledger().request(&request.pod, now, || account.lease()))
+}

@@ -1,0 +1,136 @@
+//! Starts the issuer, and finds what a guard needs to reach it: the Service, the key and the daemon's own image.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
+use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME, GUARD_PORT};
+use flagship_payload::GuardConfig;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::{Pod, Secret, Service};
+use kube::Api;
+use kube::api::{ListParams, ObjectMeta, PostParams};
+use tokio::time::{Instant, sleep};
+
+use crate::api::request::{CallError, Verb};
+use crate::daemon::guard_issuer::Serving;
+use crate::payload::step::Steps;
+
+/// How soon a recreated Service or a deleted Secret is noticed.
+const REFRESH: Duration = Duration::from_secs(30);
+/// Short, because running pods wait for a replica that has just taken over.
+const RETRY: Duration = Duration::from_millis(500);
+const AFTER_REFUSAL: Duration = Duration::from_secs(3);
+const SEED: &str = "seed";
+const REINSTALL: &str = "apply this version's installation manifests or chart";
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("{0}: {REINSTALL}")]
+    Api(#[from] CallError),
+    #[error("{0}")]
+    Unusable(String),
+}
+
+/// Runs for as long as it is polled.
+pub(super) async fn keep(steps: &Steps) {
+    loop {
+        let config = match config(steps).await {
+            Err(Error::Api(error)) if !matches!(error.code(), 400 | 403 | 404 | 422) => {
+                sleep(RETRY).await;
+                continue;
+            }
+            config => config.map_err(|error| format!("the daemon cannot set up the guard: {error}")),
+        };
+        let pause = if config.is_ok() { REFRESH } else { AFTER_REFUSAL };
+        steps.report_guard(|report| {
+            if report.config.replace(config) != report.config {
+                steps.guard.trial_needed.notify_one();
+            }
+        });
+        sleep(pause).await;
+    }
+}
+
+async fn config(steps: &Steps) -> Result<GuardConfig, Error> {
+    let issuer = &steps.context.issuer;
+    let mut cached = issuer.config.lock().await;
+    if let Some((config, _)) = cached.as_ref().filter(|(_, read)| read.elapsed() < REFRESH) {
+        return Ok(config.clone());
+    }
+    let namespace = steps.context.options.lease_namespace.as_deref().ok_or_else(outside)?;
+    let (ip, seed) = tokio::try_join!(service_ip(steps, namespace), stored_seed(steps, namespace))?;
+    let serving = issuer.serving.get_or_try_init(|| serve(steps, ip, seed)).await?;
+    let image = match &*cached {
+        Some((config, _)) => config.image.clone(),
+        None => own_image(steps, namespace).await?,
+    };
+    let config = GuardConfig {
+        image,
+        address: SocketAddr::new(ip, GUARD_PORT).to_string(),
+        key: serving.public_key.clone(),
+    };
+    *cached = Some((config.clone(), Instant::now()));
+    Ok(config)
+}
+
+fn outside() -> Error {
+    Error::Unusable("it cannot find its own pod: run it in the cluster, with POD_UID and FLAGSHIP_LEASE_NAMESPACE set as in deploy/manager.yaml".into())
+}
+
+async fn serve(steps: &Steps, service: IpAddr, seed: Vec<u8>) -> Result<Serving, Error> {
+    let key = Ed25519KeyPair::from_seed_unchecked(&seed).map_err(|_| {
+        Error::Unusable(format!(
+            "Secret {GUARD_KEY_SECRET} has no {SEED} of 32 bytes: restore it, or delete it to get a new key"
+        ))
+    })?;
+    let any: IpAddr =
+        if service.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = steps.context.joiner.bind_guard(SocketAddr::new(any, GUARD_PORT)).await;
+    let socket = socket
+        .map_err(|error| Error::Unusable(format!("it cannot listen on UDP port {GUARD_PORT}: {error}")))?;
+    let public_key = key.public_key().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    Ok(Serving { seed, public_key, _task: steps.context.issuer.serve(socket, key) })
+}
+
+async fn service_ip(steps: &Steps, namespace: &str) -> Result<IpAddr, Error> {
+    let api: Api<Service> = Api::namespaced(steps.context.client.clone(), namespace);
+    let service = steps.caller.call(Verb::Get, api.get_opt(GUARD_NAME)).await?;
+    service.and_then(|service| service.spec?.cluster_ip?.parse().ok()).ok_or_else(|| {
+        Error::Unusable(format!(
+            "Service {namespace}/{GUARD_NAME} is missing or has no ClusterIP: {REINSTALL}"
+        ))
+    })
+}
+
+/// A deleted Secret is recreated with the key in use, which running pods depend on.
+async fn stored_seed(steps: &Steps, namespace: &str) -> Result<Vec<u8>, Error> {
+    let api: Api<Secret> = Api::namespaced(steps.context.client.clone(), namespace);
+    if let Some(secret) = steps.caller.call(Verb::Get, api.get_opt(GUARD_KEY_SECRET)).await? {
+        return Ok(secret.data.and_then(|mut data| data.remove(SEED)).unwrap_or_default().0);
+    }
+    let mut seed = vec![0; 32];
+    match steps.context.issuer.serving.get() {
+        Some(serving) => seed.clone_from(&serving.seed),
+        None => aws_lc_rs::rand::fill(&mut seed)
+            .map_err(|_| Error::Unusable("it cannot generate a random key".into()))?,
+    }
+    let secret = Secret {
+        metadata: ObjectMeta { name: Some(GUARD_KEY_SECRET.into()), ..ObjectMeta::default() },
+        data: Some([(SEED.into(), ByteString(seed.clone()))].into()),
+        immutable: Some(true),
+        ..Secret::default()
+    };
+    steps.caller.call(Verb::Create, api.create(&PostParams::default(), &secret)).await?;
+    Ok(seed)
+}
+
+/// Read from the pod, so it is right however the image was set.
+async fn own_image(steps: &Steps, namespace: &str) -> Result<String, Error> {
+    let api: Api<Pod> = Api::namespaced(steps.context.client.clone(), namespace);
+    let pods = steps.caller.call(Verb::Get, api.list(&ListParams::default())).await?;
+    let own = pods.into_iter().find(|pod| pod.metadata.uid.as_ref() == Some(&steps.context.options.holder));
+    let containers = own.and_then(|pod| pod.spec).unwrap_or_default().containers;
+    let daemon = containers.iter().find(|container| container.name == "manager").or(containers.first());
+    daemon.and_then(|container| container.image.clone()).ok_or_else(outside)
+}

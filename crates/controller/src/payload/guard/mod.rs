@@ -1,0 +1,10 @@
+//! A member's side of the guard (E140 to E146). The permits themselves come from `daemon/guard_issuer.rs`.
+
+mod census;
+mod endpoint;
+mod injection;
+mod lost_nodes;
+mod pods;
+pub(crate) mod state;
+pub(crate) mod task;
+mod trials;

@@ -1,0 +1,110 @@
+//! What the guard's tasks share with each other, and with the status.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flagship_k8s_api::GuardStatus;
+use flagship_payload::{Census, GuardConfig, GuardTrial, PlannedObject};
+use tokio::sync::{Notify, watch};
+
+use crate::daemon::guard_issuer::Account;
+
+/// Why pods are not guarded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Gap {
+    /// The reason of the Guarded condition.
+    pub reason: &'static str,
+    pub message: String,
+}
+
+impl Gap {
+    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into() }
+    }
+
+    pub(crate) fn pending() -> Self {
+        Self::new(
+            "TrialPending",
+            "checking with a trial pod that the payload's pods can get permits from the daemon",
+        )
+    }
+}
+
+/// Exists while the guard is wanted, and afterwards until no pod needs permits.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct GuardReport {
+    pub status: GuardStatus,
+    /// What new guards are given, or why the daemon cannot issue permits. `None`: not read yet.
+    pub config: Option<Result<GuardConfig, String>>,
+    /// The messages of failed trials, by hash.
+    pub failed: BTreeMap<String, String>,
+    /// Why no further workload is guarded, whatever its trial says.
+    pub blocker: Option<Gap>,
+    /// The workloads that a promotion would leave unguarded. `None`: not tried yet.
+    pub untried: Option<Vec<Gap>>,
+    /// The workloads that the leader's last plan left unguarded.
+    pub skipped: Vec<Gap>,
+    /// The last count of what runs here. It stands while the API server is down, when no pod can be added.
+    pub census: Option<Census>,
+    /// Why the count was refused.
+    pub uncounted: Option<String>,
+}
+
+impl GuardReport {
+    pub(crate) fn stored(status: &GuardStatus) -> Self {
+        Self { status: status.clone(), ..Self::default() }
+    }
+
+    /// The configuration for a new guard in this workload, once its trial has passed.
+    pub(crate) fn proven_for(&self, workload: &PlannedObject) -> Result<GuardConfig, Gap> {
+        match workload.guard_obstacles().as_slice() {
+            [] => self.proven(|config| Some(GuardTrial::of(workload, config)?.hash)),
+            obstacles => Err(Gap::new("CannotGuard", obstacles.join("; "))),
+        }
+    }
+
+    pub(crate) fn proven_for_operators(&self, namespace: &str) -> Result<GuardConfig, Gap> {
+        self.proven(|config| Some(GuardTrial::of_operators(namespace, config).hash))
+    }
+
+    fn proven(&self, hash: impl FnOnce(&GuardConfig) -> Option<String>) -> Result<GuardConfig, Gap> {
+        let config =
+            self.config.clone().ok_or_else(Gap::pending)?.map_err(|why| Gap::new("GuardUnavailable", why))?;
+        let hash = hash(&config).unwrap_or_default();
+        if self.status.verified.contains(&hash) {
+            return Ok(config);
+        }
+        Err(self.failed.get(&hash).map_or_else(Gap::pending, |why| Gap::new("TrialFailed", why)))
+    }
+
+    /// Whether everything that runs here stops by itself when the lease runs out (E143).
+    pub(crate) fn covers_all(&self) -> bool {
+        self.skipped.is_empty()
+            && self.census.as_ref().is_some_and(|census| {
+                census.unguarded_pods.is_empty()
+                    && census.gaps.is_empty()
+                    && (self.status.guarded_pods > 0 || !census.guarded_workloads.is_empty())
+            })
+    }
+}
+
+pub(crate) struct Guard {
+    pub account: Arc<Account>,
+    /// Changes with every guarded pod. True while all watches are current.
+    pub watched: watch::Sender<bool>,
+    /// Makes the leader plan again.
+    pub replan: Notify,
+    /// The leader's plan needs a trial that has not run.
+    pub trial_needed: Notify,
+}
+
+impl Guard {
+    pub(crate) fn new(account: Arc<Account>) -> Self {
+        Self {
+            account,
+            watched: watch::Sender::new(false),
+            replan: Notify::new(),
+            trial_needed: Notify::new(),
+        }
+    }
+}
