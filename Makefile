@@ -28,15 +28,15 @@ help: ## Show this
 docker-build: ## Build the image IMG for PLATFORM in a container (pulls the rust image); also on macOS
 	$(DOCKER) build $(platform) -t $(IMG) .
 
-# The static binary for a target. That of another processor is linked by its gcc, under the name that Debian gives it.
+# The static binaries for a target. Those of another processor are linked by its gcc, under the name that Debian gives it.
 static-%:
 	$(if $(findstring linux,$(HOST)),,$(error this builds a Linux binary and needs Linux; use: make docker-build PLATFORM=linux/amd64 or linux/arm64))
-	RUSTFLAGS="-C target-feature=+crt-static" cargo build --profile $(PROFILE) --locked --target $* -p flagship \
+	RUSTFLAGS="-C target-feature=+crt-static" cargo build --profile $(PROFILE) --locked --target $* -p flagship -p flagship-guard \
 	  $(if $(filter $(HOST),$*),,--config 'target.$*.linker="$(subst -unknown,,$*)-gcc"')
 
 docker-build-scratch: ## Build the image IMG for PLATFORM with this machine's Rust, without a registry; Linux only
 	$(MAKE) --no-print-directory static-$(image_target)
-	tar -c -C deploy Dockerfile.scratch -C "$(call static,$(image_target))" flagship | $(DOCKER) build $(platform) -f Dockerfile.scratch -t $(IMG) -
+	tar -c -C deploy Dockerfile.scratch -C "$(call static,$(image_target))" flagship flagship-guard | $(DOCKER) build $(platform) -f Dockerfile.scratch -t $(IMG) -
 
 docker-build-quick: ## Build, load into the harness's kind clusters, roll the daemons; objects stay as they are
 	cargo run --bin clusters -- --provider kind --reload
@@ -52,7 +52,7 @@ deploy: ## Install everything in the current context, with the image IMG
 
 undeploy: ## Remove the daemon, but keep MultiClusters, payloads and certificates (docs/install.md)
 	$(KUBECTL) delete --ignore-not-found -f deploy/manager.yaml
-	@echo 'The payload keeps running unmanaged. If the fleet has other members, one of them starts a second copy after 30 s: see docs/install.md.'
+	@echo 'A guarded payload stops. Any other keeps running unmanaged. If the fleet has other members, one of them starts a second copy after 30 s: see docs/install.md.'
 
 uninstall: ## Remove everything; fails while MultiClusters exist
 	KUBECTL="$(KUBECTL)" sh deploy/uninstall.sh

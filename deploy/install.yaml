@@ -15,11 +15,11 @@ metadata:
     pod-security.kubernetes.io/warn: restricted
 ---
 # The daemon's RBAC permissions. There are no wildcards, and no access to workloads or Secrets outside payload
-# namespaces.
+# namespaces and its own.
 #
-# Cluster-wide: MultiClusters, their Events, and Service addresses (spec.serviceRef). In its own namespace: Leases. In
-# each payload namespace: the built-in role `edit`, through a RoleBinding. This file binds `default`. To add a
-# namespace:
+# Cluster-wide: MultiClusters, their Events, and Service addresses (spec.serviceRef). In its own namespace: Leases, the
+# guard's key, and listing pods. In each payload namespace: the built-in role `edit`, through a RoleBinding. This file
+# binds `default`. To add a namespace:
 #
 #   kubectl create rolebinding kube-vip-multi-cluster-payloads --namespace NAMESPACE --clusterrole=edit \
 #     --serviceaccount=kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager
@@ -142,6 +142,18 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, delete]
+  # The key that signs the guard's permits. RBAC cannot restrict create to a name.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [flagship-guard-key]
+    verbs: [get]
+  # To find the daemon's own image, which guarded pods copy the guard from.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -299,6 +311,10 @@ spec:
               containerPort: 8080
             - name: health
               containerPort: 8081
+            # Permits for guarded pods.
+            - name: guard
+              containerPort: 9991
+              protocol: UDP
           # Checks only that the process responds. A restart would not fix a missing certificate, peer or API server,
           # and would drop the peer connections.
           livenessProbe:
@@ -373,6 +389,30 @@ spec:
   selector:
     matchLabels:
       control-plane: controller-manager
+---
+# Guarded pods (spec.election.guard) ask the daemon for their permits here. They store the ClusterIP, so deleting or
+# recreating this Service stops them.
+apiVersion: v1
+kind: Service
+metadata:
+  name: flagship-guard
+  namespace: kube-vip-multi-cluster-system
+  # No name or control-plane label: selectors for the daemon's other Services must not match this one.
+  labels:
+    app.kubernetes.io/component: guard
+    app.kubernetes.io/part-of: kube-vip-multi-cluster
+spec:
+  type: ClusterIP
+  # The active replica must stay reachable when its kubelet fails, and while it terminates.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: flagship
+    control-plane: controller-manager
+  ports:
+    - name: guard
+      port: 9991
+      protocol: UDP
+      targetPort: 9991
 ---
 # Generated from crates/k8s-api by `flagship crd`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
@@ -547,6 +587,12 @@ spec:
                     - AdmissionPolicy
                     nullable: true
                     type: string
+                  guard:
+                    description: |-
+                      Quorum mode only: makes the payload's pods in this cluster stop themselves when the leader lease runs
+                      out, even without a daemon or an API server. Every container must set its command. Changing this field
+                      rolls the workloads. Set it in every member. Default false.
+                    type: boolean
                   leaseDuration:
                     description: |-
                       Quorum mode only: how long the leader lease lasts. A leader that cannot renew it with the voters stops
@@ -602,6 +648,8 @@ spec:
                 x-kubernetes-validations:
                 - message: voters is required in Quorum mode and not allowed in any other mode
                   rule: "has(self.mode) && self.mode == 'Quorum' ? has(self.voters) && self.voters.size() > 0 : !has(self.voters) || self.voters.size() == 0"
+                - message: "guard requires Quorum mode: set mode to Quorum, or remove guard"
+                  rule: "!has(self.guard) || !self.guard || (has(self.mode) && self.mode == 'Quorum')"
               fleet:
                 description: |-
                   Addresses of other members to join through: IPv4 or IPv6 addresses or DNS names, with an optional
@@ -1294,6 +1342,56 @@ spec:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
+              guard:
+                description: |-
+                  The state of the guard. Present while spec.election.guard is true, and afterwards until no pod in this
+                  cluster depends on the daemon's permits.
+                nullable: true
+                properties:
+                  guardedPods:
+                    default: 0
+                    description: How many of them stop themselves when the leader lease runs out.
+                    format: int64
+                    type: integer
+                  operators:
+                    description: The parameters of the MutatingAdmissionPolicy that guards the pods of operators.
+                    nullable: true
+                    properties:
+                      address:
+                        description: The IP address and port at which pods request permits.
+                        type: string
+                      image:
+                        description: The image that contains the guard.
+                        type: string
+                      key:
+                        description: The public key that verifies permits, in hexadecimal.
+                        type: string
+                      label:
+                        description: The value of the pods' label kube-vip.io/guard.
+                        type: string
+                      owners:
+                        description: The owners in this namespace whose pods are guarded, each as GROUP/KIND/NAME.
+                        items:
+                          type: string
+                        type: array
+                    required:
+                    - address
+                    - image
+                    - key
+                    - label
+                    - owners
+                    type: object
+                  pods:
+                    default: 0
+                    description: How many unfinished pods the payload has in this cluster.
+                    format: int64
+                    type: integer
+                  verified:
+                    description: Hashes of the trial pods that have reached the daemon.
+                    items:
+                      type: string
+                    type: array
+                type: object
               heldTerm:
                 description: >-
                   The term in which this member is the leader, or was when it last wrote this

@@ -15,4 +15,5 @@ resources:
   - namespace.yaml
   - rbac.yaml
   - manager.yaml
+  - guard.yaml
   - crds/multiclusters.yaml

@@ -119,6 +119,10 @@ spec:
               containerPort: 8080
             - name: health
               containerPort: 8081
+            # Permits for guarded pods.
+            - name: guard
+              containerPort: 9991
+              protocol: UDP
           # Checks only that the process responds. A restart would not fix a missing certificate, peer or API server,
           # and would drop the peer connections.
           livenessProbe:

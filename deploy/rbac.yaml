@@ -1,9 +1,9 @@
 # The daemon's RBAC permissions. There are no wildcards, and no access to workloads or Secrets outside payload
-# namespaces.
+# namespaces and its own.
 #
-# Cluster-wide: MultiClusters, their Events, and Service addresses (spec.serviceRef). In its own namespace: Leases. In
-# each payload namespace: the built-in role `edit`, through a RoleBinding. This file binds `default`. To add a
-# namespace:
+# Cluster-wide: MultiClusters, their Events, and Service addresses (spec.serviceRef). In its own namespace: Leases, the
+# guard's key, and listing pods. In each payload namespace: the built-in role `edit`, through a RoleBinding. This file
+# binds `default`. To add a namespace:
 #
 #   kubectl create rolebinding kube-vip-multi-cluster-payloads --namespace NAMESPACE --clusterrole=edit \
 #     --serviceaccount=kube-vip-multi-cluster-system:kube-vip-multi-cluster-controller-manager
@@ -126,6 +126,18 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, delete]
+  # The key that signs the guard's permits. RBAC cannot restrict create to a name.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [flagship-guard-key]
+    verbs: [get]
+  # To find the daemon's own image, which guarded pods copy the guard from.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

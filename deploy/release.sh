@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Packs static binaries into the files of a release, and publishes nothing. `make release` builds them and calls this:
 #
-#   deploy/release.sh DIRECTORY IMAGE URL TARGET=BINARY...
+#   deploy/release.sh DIRECTORY IMAGE URL TARGET=BINARY...  flagship-guard must be next to each BINARY
 #   deploy/release.sh --check DIRECTORY IMAGE URL           says what is missing, before the long builds
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -32,9 +32,9 @@ mkdir "$out"
 # With a store of its own, which needs no engine and leaves the user's images alone.
 images() { buildah --root "$work/images" --runroot "$work/run" --storage-driver vfs "$@"; }
 
-# The crates in the binary of a target, as CycloneDX. Cargo.lock would also name those of the tests and other systems.
+# The crates in the binaries of a target, as CycloneDX. Cargo.lock would also name those of the tests and other systems.
 sbom() {
-  cargo tree --locked --package flagship --target "$1" --edges normal,no-proc-macro --prefix none --format '{p}|{l}|' |
+  cargo tree --locked --package flagship --package flagship-guard --target "$1" --edges normal,no-proc-macro --prefix none --format '{p}|{l}|' |
     jq --raw-input --null-input '
       [inputs | capture("^(?<name>\\S+) v(?<version>[^ |]+)(?<path>.*)\\|(?<license>.*)\\|") | {
         type: "library", name, version,
@@ -70,6 +70,7 @@ for build in "$@"; do
   esac
   file=$name-linux-$arch
   install -D -m 755 "${build#*=}" "$work/$arch/flagship"
+  install -m 755 "$(dirname "${build#*=}")/flagship-guard" "$work/$arch"
   install -m 644 LICENSE README.md "$work/$arch"
   tar --create --directory "$work/$arch" --owner 0 --group 0 --numeric-owner --mtime "@$time" flagship LICENSE README.md |
     gzip --no-name >"$out/$file.tar.gz"

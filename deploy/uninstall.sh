@@ -13,11 +13,11 @@ follow=kube-vip-multi-cluster-follow
 
 # Each query is assigned to a variable, so that `set -e` stops the script if it fails.
 
-# `NAMESPACE NAME` of each MultiCluster.
+# `NAMESPACE NAME` of each MultiCluster, followed by `guarded` if it has status.guard.
 members() {
   found=$($kubectl get crd "$crd" --ignore-not-found --output name)
   [ -z "$found" ] || $kubectl get "$crd" --all-namespaces --output \
-    go-template='{{range .items}}{{.metadata.namespace}} {{.metadata.name}}{{"\n"}}{{end}}'
+    go-template='{{range .items}}{{.metadata.namespace}} {{.metadata.name}}{{with .status}}{{if .guard}} guarded{{end}}{{end}}{{"\n"}}{{end}}'
 }
 
 # Prints the template $2 for each binding of kind $1 that has the daemon's ServiceAccount as a subject.
@@ -32,12 +32,16 @@ if [ -n "$members" ]; then
   {
     echo 'Nothing was removed: this cluster has MultiClusters. Delete them while the daemon is still'
     echo 'running, and choose what happens to each payload:'
-    echo "$members" | while read -r namespace name; do
+    echo "$members" | while read -r namespace name guarded; do
       echo
       echo "  $namespace/$name"
       echo '  - move it to another member, or delete it if this is the last member:'
       echo "      $kubectl delete multicluster --namespace $namespace $name"
       echo '  - keep it running here (only for the last member of the fleet):'
+      if [ -n "$guarded" ]; then
+        echo '      # Guarded pods stop without the daemon. First set spec.election.guard to false,'
+        echo '      # and wait until status.guard is gone.'
+      fi
       echo "      $kubectl patch multicluster --namespace $namespace $name --type merge \\"
       echo "        --patch '{\"spec\":{\"apply\":{\"deletionPolicy\":\"Orphan\"}}}'"
       echo "      $kubectl delete multicluster --namespace $namespace $name"
@@ -52,7 +56,8 @@ everywhere=$(bindings clusterrolebindings.rbac.authorization.k8s.io '{{.name}}')
 claims=$($kubectl get persistentvolumeclaims --namespace "$system" --output name)
 admission=$($kubectl get --raw /apis/admissionregistration.k8s.io/v1)
 
-$kubectl delete --ignore-not-found -f "$deploy/manager.yaml"
+$kubectl delete --ignore-not-found -f "$deploy/manager.yaml" -f "$deploy/guard.yaml"
+$kubectl delete secret --ignore-not-found --namespace "$system" flagship-guard-key
 # RoleBindings in payload namespaces may have been created by hand. If left behind, they grant `edit` to anyone who
 # recreates the ServiceAccount.
 others=$(
@@ -103,6 +108,12 @@ case "$admission" in
 *validatingadmissionpolicies*)
   $kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies \
     --selector app.kubernetes.io/managed-by=flagship
+  ;;
+esac
+# The policy that guards operators' pods needs the CRD, too.
+case "$admission" in
+*mutatingadmissionpolicies*)
+  $kubectl delete mutatingadmissionpolicybindings,mutatingadmissionpolicies --ignore-not-found flagship-guard
   ;;
 esac
 $kubectl delete --ignore-not-found -f "$deploy/crds/multiclusters.yaml"

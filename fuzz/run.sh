@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 seconds=${1:-600}
 shift || true
 targets=("$@")
-[ ${#targets[@]} -gt 0 ] || targets=(frame core)
+[ ${#targets[@]} -gt 0 ] || targets=(frame core guard)
 
 cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz --locked
 
@@ -20,6 +20,7 @@ status=0
 for target in "${targets[@]}"; do
     length=8192
     [ "$target" = core ] && length=1024
+    [ "$target" = guard ] && length=128
     mkdir -p "fuzz/corpus/$target"
     # Without a sanitizer: there is no unsafe code here to watch, and it costs half the speed.
     cargo fuzz run --sanitizer none "$target" -- \

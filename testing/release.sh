@@ -40,7 +40,11 @@ for archive in "$name"-linux-*.tar.gz; do
     '.architecture == $arch and .config.User == "65532:65532" and .config.Entrypoint == ["/flagship"]' >/dev/null
   layer=$(jq -r '.layers[0].digest | ltrimstr("sha256:")' "$dir/image/manifest.json")
   tar --extract --to-stdout --file "$dir/image/$layer" flagship | cmp - "$dir/flagship"
+  # The guard is copied into other images, so it must be static, too.
+  tar --extract --file "$dir/image/$layer" --directory "$dir" flagship-guard
+  test "$(readelf --program-headers "$dir/flagship-guard" | grep -c INTERP || true)" = 0
+  [[ $($run "$dir/flagship-guard" 2>&1 || true) == 'flagship-guard: usage:'* ]]
 
-  jq --exit-status '[.components[].name] | index("rustls") and (index("proptest") | not)' "$file.cdx.json" >/dev/null
+  jq --exit-status '[.components[].name] | index("rustls") and index("ed25519-compact") and (index("proptest") | not)' "$file.cdx.json" >/dev/null
   echo "linux/$arch works: archive, krew manifest, image, SBOM"
 done

@@ -171,6 +171,12 @@ spec:
                     - AdmissionPolicy
                     nullable: true
                     type: string
+                  guard:
+                    description: |-
+                      Quorum mode only: makes the payload's pods in this cluster stop themselves when the leader lease runs
+                      out, even without a daemon or an API server. Every container must set its command. Changing this field
+                      rolls the workloads. Set it in every member. Default false.
+                    type: boolean
                   leaseDuration:
                     description: |-
                       Quorum mode only: how long the leader lease lasts. A leader that cannot renew it with the voters stops
@@ -226,6 +232,8 @@ spec:
                 x-kubernetes-validations:
                 - message: voters is required in Quorum mode and not allowed in any other mode
                   rule: "has(self.mode) && self.mode == 'Quorum' ? has(self.voters) && self.voters.size() > 0 : !has(self.voters) || self.voters.size() == 0"
+                - message: "guard requires Quorum mode: set mode to Quorum, or remove guard"
+                  rule: "!has(self.guard) || !self.guard || (has(self.mode) && self.mode == 'Quorum')"
               fleet:
                 description: |-
                   Addresses of other members to join through: IPv4 or IPv6 addresses or DNS names, with an optional
@@ -918,6 +926,56 @@ spec:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
+              guard:
+                description: |-
+                  The state of the guard. Present while spec.election.guard is true, and afterwards until no pod in this
+                  cluster depends on the daemon's permits.
+                nullable: true
+                properties:
+                  guardedPods:
+                    default: 0
+                    description: How many of them stop themselves when the leader lease runs out.
+                    format: int64
+                    type: integer
+                  operators:
+                    description: The parameters of the MutatingAdmissionPolicy that guards the pods of operators.
+                    nullable: true
+                    properties:
+                      address:
+                        description: The IP address and port at which pods request permits.
+                        type: string
+                      image:
+                        description: The image that contains the guard.
+                        type: string
+                      key:
+                        description: The public key that verifies permits, in hexadecimal.
+                        type: string
+                      label:
+                        description: The value of the pods' label kube-vip.io/guard.
+                        type: string
+                      owners:
+                        description: The owners in this namespace whose pods are guarded, each as GROUP/KIND/NAME.
+                        items:
+                          type: string
+                        type: array
+                    required:
+                    - address
+                    - image
+                    - key
+                    - label
+                    - owners
+                    type: object
+                  pods:
+                    default: 0
+                    description: How many unfinished pods the payload has in this cluster.
+                    format: int64
+                    type: integer
+                  verified:
+                    description: Hashes of the trial pods that have reached the daemon.
+                    items:
+                      type: string
+                    type: array
+                type: object
               heldTerm:
                 description: >-
                   The term in which this member is the leader, or was when it last wrote this

@@ -27,7 +27,8 @@ rendered '{podLabels: null, affinity: null, podSecurityContext: null, securityCo
 step "the Service"
 rendered 'service: {loadBalancerClass: example.com/lb, loadBalancerSourceRanges: [192.0.2.0/24, "2001:db8::/32"],
   externalTrafficPolicy: Local, nodePort: 30990, labels: {pool: "no"}}' '
-  of("Service") | .spec + ($values.service | del(.nodePort, .labels)) == .spec and .spec.ports[0].nodePort == 30990
+  of("Service") | select(.metadata.name == "multi-cluster-service")
+  | .spec + ($values.service | del(.nodePort, .labels)) == .spec and .spec.ports[0].nodePort == 30990
   and .metadata.labels.pool == "no" and .metadata.labels["control-plane"] == "controller-manager"'
 
 step "the pods"

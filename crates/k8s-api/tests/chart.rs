@@ -153,6 +153,7 @@ fn the_templates_are_the_manifests_with_values() {
         ("rbac", rbac()),
         ("manager", manager()),
         ("service", service()),
+        ("guard", Template::of("guard.yaml")),
         ("fencing", fencing),
         ("follow", follow()),
         ("crd", crd()),

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME, GUARD_PORT};
 use flagship_types::{Callsign, MemberIdentity, MemberName, TrustDomain};
 use serde_json::{Value, json};
 
@@ -116,6 +117,26 @@ fn no_right_is_a_wildcard_and_none_is_given_everywhere_but_the_daemons_own() {
 }
 
 #[test]
+fn guards_reach_every_replica_and_the_daemon_reads_no_secret_but_their_key() {
+    let (service, deployment) = (of_kind("Service"), of_kind("Deployment"));
+    let (spec, pod) = (&service["spec"], &deployment["spec"]["template"]);
+    assert_eq!(service["metadata"]["name"], GUARD_NAME);
+    assert_eq!(spec["publishNotReadyAddresses"], true);
+    assert_eq!(
+        spec["ports"],
+        json!([{"name": "guard", "port": GUARD_PORT, "protocol": "UDP", "targetPort": GUARD_PORT}])
+    );
+    for (label, value) in spec["selector"].as_object().unwrap() {
+        assert_eq!(pod["metadata"]["labels"][label], *value);
+    }
+    let mut rules = of_kind("Role")["rules"].as_array().unwrap().clone();
+    rules.retain(|rule| {
+        rule["resources"].to_string().contains("secrets") && rule["verbs"] != json!(["create"])
+    });
+    assert_eq!(Vec::from_iter(rules.iter().map(|rule| &rule["resourceNames"])), [&json!([GUARD_KEY_SECRET])]);
+}
+
+#[test]
 fn kubectl_apply_takes_every_document() {
     for document in installed() {
         let size = document.to_string().len();
@@ -213,6 +234,25 @@ fn uninstall_refuses_while_there_is_a_multicluster_and_says_what_to_do() {
 }
 
 #[test]
+fn uninstall_says_to_turn_the_guard_off_before_a_payload_is_orphaned() {
+    let (output, deleted) =
+        uninstall("'get crd'*) echo x ;;\n'get multiclusters'*) echo shop york; echo shop leeds guarded ;;");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!((output.status.code(), deleted.as_str()), (Some(1), ""), "{said}");
+    let (york, leeds) = said.split_once("shop/leeds\n").unwrap();
+    assert!(!york.contains("spec.election.guard") && leeds.contains("spec.election.guard"), "{said}");
+}
+
+#[test]
+fn uninstall_deletes_the_guards_policy_where_its_kind_is_served() {
+    for (kinds, served) in [("mutatingadmissionpolicies", true), ("mutatingwebhookconfigurations", false)] {
+        let (_, deleted) = uninstall(&format!("'get --raw'*) echo {kinds} ;;"));
+        let (before_crd, _) = deleted.split_once("/crds/").unwrap();
+        assert_eq!(before_crd.contains("mutatingadmissionpolicies"), served, "{deleted}");
+    }
+}
+
+#[test]
 fn uninstall_deletes_nothing_when_it_cannot_ask() {
     for kubectl in [
         "*) echo no connection >&2; exit 1 ;;",
@@ -232,7 +272,15 @@ fn uninstall_deletes_the_crd_last() {
         let (output, deleted) = uninstall(kubectl);
         assert!(output.status.success(), "{output:?}");
         let at = |file: &str| deleted.find(file).unwrap_or_else(|| panic!("{file} is not in {deleted}"));
-        let order = ["/manager.yaml", "/rbac.yaml", "/namespace.yaml", "/crds/multiclusters.yaml"].map(at);
+        let order = [
+            "/manager.yaml",
+            "/guard.yaml",
+            GUARD_KEY_SECRET,
+            "/rbac.yaml",
+            "/namespace.yaml",
+            "/crds/multiclusters.yaml",
+        ]
+        .map(at);
         assert!(order.is_sorted(), "{deleted}");
     }
 }

@@ -59,3 +59,16 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view}
 subjects:
   - {kind: ServiceAccount, name: kube-vip-multi-cluster-hooks, namespace: kube-vip-multi-cluster-system}
+{{- /* `lookup` finds nothing in `helm template`, whose output may be applied with its hooks as ordinary objects. */}}
+{{- if lookup "v1" "Namespace" "" "kube-system" }}
+---
+# Removes the guard's signing key, which the daemon creates: Helm replaces it with this Secret, then deletes that.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: flagship-guard-key
+  namespace: kube-vip-multi-cluster-system
+  annotations:
+    helm.sh/hook: post-delete
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+{{- end }}

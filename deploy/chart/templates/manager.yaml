@@ -125,6 +125,9 @@ spec:
               containerPort: 8080
             - name: health
               containerPort: 8081
+            - name: guard
+              containerPort: 9991
+              protocol: UDP
           livenessProbe:
             httpGet:
               path: /healthz

@@ -28,15 +28,20 @@ pub(crate) fn objects(chosen: &Installation) -> Result<Vec<Value>, Stop> {
         for object in serde_saphyr::from_multiple::<Value>(source).map_err(broken)? {
             match object["kind"].as_str() {
                 Some("Deployment") => objects.push(deployment(object, chosen)),
-                Some("Service") => objects.push(service(object, chosen)),
+                Some("Service") if !is_guard(&object) => objects.push(service(object, chosen)),
                 _ if object["metadata"]["name"] == PAYLOADS => objects.extend(bindings(&object, chosen)),
                 _ => objects.push(object),
             }
         }
     }
-    // The CRD stays last: deploy/kustomization.yaml says why.
-    objects.sort_by_key(|object| object["kind"] == "CustomResourceDefinition");
+    // The CRD stays last: deploy/kustomization.yaml says why. The first Service is the one for peers.
+    objects.sort_by_key(|object| (object["kind"] == "CustomResourceDefinition", is_guard(object)));
     Ok(objects)
+}
+
+/// Whether this is the guard's Service, which is never exposed outside the cluster.
+pub(crate) fn is_guard(object: &Value) -> bool {
+    object["metadata"]["name"] == flagship_k8s_api::GUARD_NAME
 }
 
 /// The objects of a witness with a cluster identity, which is told its name by the environment.

@@ -33,7 +33,7 @@ fn of_kind<'a>(objects: &'a [Value], kind: &str) -> &'a Value {
 async fn without_flags_it_is_install_yaml_and_the_service() {
     let mut shipped = objects(include_str!("../../../../deploy/install.yaml"));
     let service = objects(include_str!("../../../../deploy/service.yaml")).remove(0);
-    shipped.insert(shipped.len() - 1, service);
+    shipped.insert(shipped.len() - 2, service);
     assert_eq!(printed(&[]).await, shipped);
 }
 
@@ -59,6 +59,7 @@ async fn flags_reach_their_fields() {
     let daemon = Cli::try_parse_from(["flagship"].into_iter().chain(args)).unwrap().command;
     assert!(matches!(daemon, flagship_cli::Command::Run(run) if run.allow_cross_namespace));
     assert_eq!(of_kind(&all, "Service")["spec"]["loadBalancerIP"], "fd00::1");
+    assert!(all.contains(&objects(include_str!("../../../../deploy/guard.yaml"))[0]), "it stays internal");
     assert!(all.iter().any(|object| object["roleRef"]["name"] == "kube-vip-multi-cluster-fencing"));
     assert_eq!(of_kind(&printed(&["--service-type=nodeport"]).await, "Service")["spec"]["type"], "NodePort");
 }

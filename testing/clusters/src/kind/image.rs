@@ -1,4 +1,4 @@
-//! The daemon's image, made without any registry: a static release binary in an image that holds nothing else.
+//! The daemon's image, made without any registry: the static release binaries in an image that holds nothing else.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,6 +19,7 @@ use crate::progress::say;
 const BUILD_LIMIT: Duration = Duration::from_secs(3600);
 /// Links the C library in: the image has none.
 const STATIC: &str = "-C target-feature=+crt-static";
+const GUARD: &str = "flagship-guard";
 
 /// The static binary of this checkout: `$FLAGSHIP_BIN` (which must be static then), else built, which takes no time if nothing has changed.
 pub(super) async fn static_binary() -> Result<PathBuf> {
@@ -35,6 +36,8 @@ pub(super) async fn static_binary() -> Result<PathBuf> {
             "--locked",
             "--package",
             "flagship",
+            "--package",
+            GUARD,
             "--message-format=json",
             "--target",
         ])
@@ -71,6 +74,8 @@ async fn build_in(context: &Path, binary: &Path, image: &str) -> Result<()> {
         fs::copy(from, context.join(name)).with_context(|| format!("copy {}", from.display()))
     };
     stage(binary, "flagship")?;
+    stage(&binary.with_file_name(GUARD), GUARD)
+        .context("the image needs a static flagship-guard next to flagship")?;
     stage(&deploy_dir().join("Dockerfile.scratch"), "Dockerfile")?;
     let context = context.to_str().context("the state directory's name is not UTF-8")?;
     // The builder that every engine has: BuildKit is a plug-in that may be missing.

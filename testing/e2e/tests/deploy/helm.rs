@@ -108,7 +108,10 @@ async fn uninstall(shell: &Shell) -> Result<()> {
     shell.says("helm -n $SYSTEM rollback flagship 3\nhelm -n $SYSTEM status flagship", &["deployed"]).await?;
     shell.fails(uninstall, &[]).await?;
 
+    let key = "kubectl -n $SYSTEM get secret flagship-guard-key";
+    shell.run(&format!("{key} || kubectl -n $SYSTEM create secret generic flagship-guard-key")).await?;
     shell.run(&format!("kubectl delete mc newyork\n{uninstall}")).await?;
+    shell.fails(key, &["NotFound"]).await?;
     shell.says("kubectl get deployments -A", &["No resources found"]).await?;
     shell.run("kubectl -n $SYSTEM get crd/multiclusters.kube-vip.io secret/flagship-tls").await.map(drop)
 }
