@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flagship_controller::{LeadPhase, ObservedCondition, Observer, PayloadResult};
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::{GuardStatus, MultiClusterStatus};
 use flagship_node::NodeHandle;
 use flagship_telemetry::{Condition, Leadership, MemberRecorder, Outcome, Phase, Running, Telemetry};
 use flagship_types::{Callsign, MemberName, Role};
@@ -83,6 +83,13 @@ impl Observer for TelemetryObserver {
     fn payload_objects(&self, callsign: &Callsign, member: &MemberName, objects: usize) {
         if let Some(recorder) = self.recorder(callsign, member) {
             recorder.payload_objects(objects as u64);
+        }
+    }
+
+    fn guard(&self, callsign: &Callsign, member: &MemberName, status: Option<&GuardStatus>) {
+        let count = |pods: i64| pods.try_into().unwrap_or(0);
+        if let Some(recorder) = self.recorder(callsign, member) {
+            recorder.guarded_pods(status.map(|status| (count(status.guarded_pods), count(status.pods))));
         }
     }
 

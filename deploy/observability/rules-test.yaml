@@ -356,3 +356,25 @@ tests:
         expr: *firing
         exp_samples:
           - {labels: '{alertname="FlagshipWitnessFull", job="full"}', value: 1}
+
+  - name: a guard that stays incomplete raises an alert, and its rollout or removal does not
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_leader_info{leader="a"}', values: 1x20}
+      - {series: 'flagship_condition{member="leader", condition="Guarded", status="False", reason="NoPodsCounted"}', values: 1x5 stale}
+      - {series: 'flagship_condition{member="leader", condition="Guarded", status="False", reason="UnguardedPods"}', values: _x6 1x14}
+      - {series: 'flagship_condition{member="standby", condition="Guarded", status="False", reason="GuardUnavailable"}', values: 1x20}
+      - {series: 'flagship_condition{member="rolled", condition="Guarded", status="False", reason="UnguardedPods"}', values: 1x13}
+      - {series: 'flagship_condition{member="rolled", condition="Guarded", status="True", reason="AllPodsGuarded"}', values: _x14 1x6}
+      - {series: 'flagship_condition{member="off", condition="Guarded", status="False", reason="Removing"}', values: 1x20}
+    promql_expr_test:
+      - eval_time: 14m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 16m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipNotGuarded", member="leader"}', value: 1}
+          - {labels: '{alertname="FlagshipNotGuarded", member="standby"}', value: 1}

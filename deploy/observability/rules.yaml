@@ -144,6 +144,15 @@ groups:
         annotations:
           summary: Fleet {{ $labels.callsign }} is in Quorum mode, but {{ $labels.member }} reports that it is not protected against split brain.
           runbook: docs/troubleshooting.md#flagshipnotprotected
+      - alert: FlagshipNotGuarded
+        expr: |
+          group by (cluster, callsign, member) (member:flagship_condition:max{condition="Guarded", status!="True", reason!="Removing"})
+          unless on (cluster, callsign, member) flagship_condition{condition="Guarded", status="True"}
+        for: 15m
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
+        annotations:
+          summary: The guard is on in fleet {{ $labels.callsign }}, but pods on {{ $labels.member }} are unguarded, or would be after a failover.
+          runbook: docs/troubleshooting.md#flagshipnotguarded
       - alert: FlagshipMemberDown
         expr: group by (callsign, peer) (flagship_peer_down unless on (cluster, callsign, member) flagship_members{state="Down"} == 0)
         for: 2m

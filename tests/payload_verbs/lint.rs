@@ -138,6 +138,8 @@ fn multiclusters(spec: &Value) -> Vec<(String, Value)> {
         (&base, "/spec/elction", json!({})),
         (&base, "/spec/payload", json!({"kind": "ConfigMap"})),
         (&base, "/spec/election", json!({"mode": "Quorum", "voters": ["east"]})),
+        (&base, "/spec/election", json!({"mode": "Quorum", "voters": ["east"], "guard": true})),
+        (&base, "/spec/election", json!({"mode": "Availability", "guard": true})),
         (&remote, "/spec/follow", json!([{"service": "a"}])),
         (&remote, "/spec/follow", json!([{"service": "a", "addresses": {"east": "a"}}])),
         (&remote, "/spec/follow", json!([{"service": "a", "addresses": {"east": "a"}, "local": "b"}])),

@@ -14,6 +14,7 @@ mod connect;
 mod dashboard;
 mod exit;
 mod fleet;
+mod guard;
 mod heirs;
 mod hints;
 mod install;

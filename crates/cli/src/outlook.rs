@@ -3,6 +3,7 @@
 use flagship_k8s_api::{ConditionType, MultiClusterSpec, MultiClusterStatus, conditions};
 use flagship_types::quorum::majority;
 
+use crate::guard;
 use crate::heirs::{Heirs, Unfit, heirs};
 use crate::hints::{anchor, as_text};
 use crate::status::view::FleetView;
@@ -80,6 +81,7 @@ pub(crate) fn outlook<'a>(
     };
     fit.extend(unfit.extract_if(.., |one| is_reserve(&one.name)).map(|one| one.name));
     if !fit.is_empty()
+        && !guard::protects(word)
         && fleet
             .members
             .iter()

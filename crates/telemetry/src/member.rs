@@ -12,9 +12,9 @@ use prometheus_client::metrics::histogram::Histogram;
 
 use crate::metric::{
     APPLY_DURATION, AUTHORITY_EXPIRY, AUTHORITY_LIFETIME, CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME,
-    DELETE_DURATION, ELECTIONS, EVENTS_LOST, FAILOVER_DURATION, HANDSHAKES, LEAD_PHASE, LEADER_CHANGES,
-    LEADER_SECONDS, LINK_RTT, PAUSES, PAYLOAD_OBJECTS, RECONCILE_ERRORS, SPLIT_BRAIN_SECONDS, SPLITS,
-    STORE_FAILURES,
+    DELETE_DURATION, ELECTIONS, EVENTS_LOST, FAILOVER_DURATION, GUARD_GUARDED_PODS, GUARD_PODS, HANDSHAKES,
+    LEAD_PHASE, LEADER_CHANGES, LEADER_SECONDS, LINK_RTT, PAUSES, PAYLOAD_OBJECTS, RECONCILE_ERRORS,
+    SPLIT_BRAIN_SECONDS, SPLITS, STORE_FAILURES,
 };
 use crate::metric::{DURATION_BUCKETS, Metric, RTT_BUCKETS};
 use crate::page::Page;
@@ -105,6 +105,8 @@ struct Counts {
     certificate_lifetime: Option<f64>,
     authority: Option<RangeInclusive<SystemTime>>,
     payload: u64,
+    /// Guarded pods, and all.
+    guard: Option<(u64, u64)>,
 }
 
 /// The counts of one running member. Cheap to clone; what is recorded after its guard was dropped is not shown.
@@ -146,6 +148,7 @@ impl MemberRecorder {
             certificate_lifetime: None,
             authority: None,
             payload: 0,
+            guard: None,
         };
         Self {
             counts: Arc::new(Mutex::new(counts)),
@@ -179,6 +182,11 @@ impl MemberRecorder {
     /// How many objects of the payload exist here, whenever that changed.
     pub fn payload_objects(&self, objects: u64) {
         self.lock().payload = objects;
+    }
+
+    /// How many of the payload's pods are guarded, and how many it has; `None`: the guard is not in use.
+    pub fn guarded_pods(&self, counts: Option<(u64, u64)>) {
+        self.lock().guard = counts;
     }
 
     /// When the certificate in use expires; `None` if there is none.
@@ -298,6 +306,10 @@ impl MemberRecorder {
             page.put(AUTHORITY_LIFETIME, &[callsign, member], lifetime(authority));
         }
         page.put(PAYLOAD_OBJECTS, &[callsign, member], counts.payload);
+        if let Some((guarded, all)) = counts.guard {
+            page.put(GUARD_PODS, &[callsign, member], all);
+            page.put(GUARD_GUARDED_PODS, &[callsign, member], guarded);
+        }
         page.put(FAILOVER_DURATION, &[callsign, member], &self.failovers);
         for phase in Phase::ALL {
             page.put(LEAD_PHASE, &[callsign, member, phase.as_str()], &self.phases[phase as usize]);

@@ -128,6 +128,8 @@ metrics! {
     PAYLOAD_READY = "payload_ready" Gauge None, MEMBER, "1 while the current leader, which may be this member, reports that its payload is ready";
     PAYLOAD_SERVING = "payload_serving" Gauge None, MEMBER, "1 while the current leader, which may be this member, reports that its payload is serving";
     PAYLOAD_OBJECTS = "payload_objects" Gauge None, MEMBER, "Number of payload objects known to exist in this member's cluster";
+    GUARD_PODS = "guard_pods" Gauge None, MEMBER, "Number of unfinished payload pods in this member's cluster. Absent unless the guard is in use";
+    GUARD_GUARDED_PODS = "guard_guarded_pods" Gauge None, MEMBER, "Number of payload pods in this member's cluster that stop themselves when the leader lease runs out. Absent unless the guard is in use";
     RECONCILE_ERRORS = "reconcile_errors" Counter None, MEMBER, "Number of reconcile operations for this member that failed and were retried";
     APPLY_DURATION = "payload_apply_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "Time taken to apply the whole payload, by result: success, failure, or superseded (abandoned, for example because the leader changed)";
     DELETE_DURATION = "payload_delete_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "Time taken to delete the whole payload, including its pods, by result: success, failure, or superseded (abandoned, for example because the leader changed)";

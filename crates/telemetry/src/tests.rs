@@ -41,6 +41,7 @@ fn peer(member: &str, state: State, linked: bool, rtt_ms: Option<u64>) -> Member
     MemberSnapshot {
         name: name(member),
         payload_unready: false,
+        guarded: false,
         state,
         since: at(10),
         linked,
@@ -177,6 +178,7 @@ async fn busy_member() -> (Telemetry, Fake, Running) {
     recorder.deleted(Duration::from_secs(31), Outcome::Failure);
     recorder.lead_phase(Phase::PayloadCreated, Duration::from_millis(1900));
     recorder.payload_objects(10);
+    recorder.guarded_pods(Some((2, 3)));
     recorder.event(&NodeEvent::LinkUp(MemberName::new("sheffield").unwrap()));
     let time = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
     recorder.validity(
@@ -309,6 +311,18 @@ fn values(telemetry: &Telemetry, metric: &str) -> Vec<u64> {
     let text = telemetry.metrics().unwrap();
     let series = text.lines().filter(|line| line.starts_with(&format!("flagship_{metric}{{")));
     series.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn guard_series_exist_only_while_it_is_in_use() {
+    let telemetry = Telemetry::new();
+    let (_fake, member) = running(&telemetry, Role::Leader);
+    let series = || ["guard_guarded_pods", "guard_pods"].map(|metric| values(&telemetry, metric)).concat();
+    assert!(series().is_empty());
+    member.recorder().guarded_pods(Some((0, 3)));
+    assert_eq!(series(), [0, 3]);
+    member.recorder().guarded_pods(None);
+    assert!(series().is_empty());
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use super::objects::{listed, metadata};
 use crate::cluster::Cluster;
 use crate::connect::settings::WITNESS;
 use crate::exit::{Exit, Stop};
+use crate::guard::is_trial;
 use crate::install::objects::{Named, kind, multiclusters, selector};
 use crate::operator::scene::Scene;
 use crate::style::printable;
@@ -50,6 +51,11 @@ impl State {
 
     pub(crate) fn is_terminating(&self) -> bool {
         self.object.metadata.deletion_timestamp.is_some()
+    }
+
+    /// Whether the guard is on, or not completely removed yet.
+    pub(crate) fn uses_guard(&self) -> bool {
+        self.object.spec.election.guard || self.status.guard.is_some()
     }
 
     pub(crate) fn has(&self, annotation: &str) -> bool {
@@ -262,7 +268,11 @@ impl Member {
     async fn pod_failure(&self, workload: &Named, live: &Value) -> Option<String> {
         let selector = selector(&live["spec"]["selector"])?.to_string();
         let pods = list(&self.cluster, &kind("v1", "Pod"), &workload.namespace, &selector).await.ok()?;
-        let reason = pods.iter().filter_map(PodReason::of).find(|reason| reason.is_failure)?;
+        let reason = pods
+            .iter()
+            .filter(|pod| !is_trial(pod))
+            .filter_map(PodReason::of)
+            .find(|reason| reason.is_failure)?;
         Some(format!(" ({})", reason.text))
     }
 

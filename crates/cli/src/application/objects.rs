@@ -11,6 +11,7 @@ use crate::cluster::Cluster;
 use crate::exit::Stop;
 use crate::install::objects::{Named, items};
 use crate::payload::diff::unplanned;
+use crate::style::printable;
 
 /// Label on the objects that support a MultiCluster: the Secret with part of its payload, and its Role.
 pub(crate) const SUPPORTS_LABEL: &str = "kube-vip.io/supports";
@@ -72,4 +73,9 @@ pub(crate) fn ids_in_annotation(object: &Value, key: &str) -> BTreeSet<ObjectId>
 /// `a, b, c`.
 pub(crate) fn listed(all: impl IntoIterator<Item = impl ToString>) -> String {
     all.into_iter().map(|one| one.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// Each on an indented line of its own, to follow a colon.
+pub(crate) fn itemized<'a>(all: impl IntoIterator<Item = &'a String>) -> String {
+    all.into_iter().map(|one| format!("\n  {}", printable(one))).collect()
 }

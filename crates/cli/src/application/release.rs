@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::{MultiClusterSpec, PayloadFrom};
-use flagship_payload::{Manifest, ObjectId, Owner, SourceText, dependencies, parse};
+use flagship_payload::{Manifest, ObjectId, Owner, Reach, SourceText, dependencies, parse};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
@@ -117,6 +117,18 @@ impl Release {
             .flatten()
             .map(|text| SourceText { origin: "the payload".into(), text });
         Ok(own.chain(self.texts.clone()).collect())
+    }
+
+    /// The workloads that cannot be guarded, each with its causes and remedies.
+    pub(crate) async fn guard_obstacles(
+        &self,
+        cluster: &Cluster,
+        owner: &Owner,
+    ) -> Result<BTreeMap<ObjectId, Vec<String>>, Stop> {
+        let plan = cluster.engine().plan(&self.texts()?, owner, Reach { cross_namespace: true }).await;
+        let plan = plan.map_err(|error| unplanned(&cluster.context, error))?;
+        let all = plan.objects().iter().map(|object| (object.id.clone(), object.guard_obstacles()));
+        Ok(all.filter(|(_, obstacles)| !obstacles.is_empty()).collect())
     }
 
     /// The text of `spec.payload`, and that of the Secret.

@@ -5,6 +5,7 @@ pub(crate) mod certificates;
 mod clocks;
 mod daemon;
 mod failover;
+mod guard;
 mod links;
 mod objects;
 mod preflight;
@@ -90,6 +91,7 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     findings.extend(by_fleet(&objects, &hints, objects::check));
     findings.extend(by_fleet(&objects, &hints, |fleet| fleet.iter().filter_map(tracking::check).collect()));
     findings.extend(by_fleet(&objects, &hints, voters::check));
+    findings.extend(by_fleet(&objects, &hints, guard::check));
     // First, as it measures a round trip.
     findings.extend(measure_clocks(&reachable).await);
     let rights = reachable.iter().map(|cluster| {

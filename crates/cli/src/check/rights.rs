@@ -93,6 +93,7 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
         Finding::ok(Topic::Rights, message)
     }));
     questions.extend(impersonation(&here));
+    questions.extend(guard(&here));
     let (gates, unknown) = gates(cluster, objects).await;
     questions.extend(gates);
     findings.extend(unknown);
@@ -196,6 +197,20 @@ fn impersonation(objects: &[&Located]) -> Vec<Question> {
         ..Question::default()
     };
     namespaces.into_iter().map(question).collect()
+}
+
+/// What the guard needs to watch pods, run trials, remove scheduling gates and replace pods on lost nodes.
+fn guard(objects: &[&Located]) -> Vec<Question> {
+    let guarded = objects.iter().filter(|one| one.object.spec.election.guard);
+    let places: BTreeSet<_> = guarded.map(|one| (one.namespace.clone(), payload_account(one))).collect();
+    let question = |(namespace, account)| Question {
+        resource: "pods".into(),
+        namespace,
+        verbs: &PAYLOAD_VERBS,
+        account,
+        ..Question::default()
+    };
+    places.into_iter().map(question).collect()
 }
 
 /// One manifest of every kind, namespace and account in the payloads.

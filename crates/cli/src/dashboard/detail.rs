@@ -8,6 +8,7 @@ use super::estate::{Estate, Fleet, Seat};
 use super::grid::Text;
 use super::payload::Workload;
 use super::verdict::verdict;
+use crate::guard::GuardCount;
 use crate::hints::Hints;
 use crate::operator::explain::why;
 use crate::operator::history::{Entry, entries};
@@ -34,6 +35,7 @@ pub(super) struct Detail {
 #[serde(rename_all = "camelCase")]
 struct Member {
     rank: i64,
+    guard: Option<GuardCount>,
     /// Why it leads or does not. `None` if its cluster's data is stale.
     why: Option<Text>,
     /// Whether links and objects are only what its daemon last reported.
@@ -155,6 +157,7 @@ fn member(seat: &Seat<'_>, why: &str, hints: &Hints) -> Member {
     let inspection = seat.inspection.filter(|one| seat.member.is_some() && one.summary.is_some());
     Member {
         rank: seat.one.object.spec.rank,
+        guard: seat.member.and_then(|member| member.guard),
         why: seat.member.map(|_| Text::new(why, hints)),
         stale: seat.live_status().is_none() || seat.member.is_some_and(|member| member.stale.is_some()),
         conditions: conditions.collect(),

@@ -1,5 +1,6 @@
 //! `flagship uninstall`: what `deploy/uninstall.sh` does, for whoever has only the binary.
 
+use flagship_k8s_api::GUARD_KEY_SECRET;
 use kube::ResourceExt as _;
 use serde_json::Value;
 
@@ -50,12 +51,22 @@ pub(crate) async fn run(args: &UninstallArgs) -> Result<Exit, Stop> {
 }
 
 async fn refuse_members(clusters: &[Cluster], outcome: &str) -> Result<(), Stop> {
-    let mut commands = Vec::new();
+    let (mut commands, mut guarded) = (Vec::new(), Vec::new());
     for cluster in clusters {
         let members = list(cluster, &multiclusters(), "", "").await.map_err(in_context(&cluster.context))?;
         commands.extend(members.iter().map(|(name, member)| {
             (member.data["status"]["leading"] == true, name.kubectl(cluster, "delete"))
         }));
+        for (name, member) in &members {
+            if member.data["spec"]["election"]["guard"] == true || member.data["status"]["guard"].is_object()
+            {
+                guarded.push(format!(
+                    "\n{}: {name} uses the guard, so its pods stop without the daemon.\nTo keep the payload, \
+                     first set spec.election.guard to false, and wait until status.guard is gone.",
+                    cluster.context
+                ));
+            }
+        }
     }
     if commands.is_empty() {
         return Ok(());
@@ -67,7 +78,8 @@ async fn refuse_members(clusters: &[Cluster], outcome: &str) -> Result<(), Stop>
         "MultiClusters still exist, so {outcome}.\nWithout the daemon, a payload keeps running here \
          while another cluster starts a second copy.\nDeleting a MultiCluster moves its payload to \
          another member. Deleting the last member\ndeletes the payload, unless its \
-         spec.apply.deletionPolicy is Orphan.\nDelete them while the daemon is still running:\n  {}",
+         spec.apply.deletionPolicy is Orphan.{}\nDelete them while the daemon is still running:\n  {}",
+        guarded.concat(),
         commands.join("\n  ")
     )))
 }
@@ -89,7 +101,10 @@ async fn refuse_helm(cluster: &Cluster) -> Result<(), Stop> {
 
 impl Installed {
     async fn find(cluster: &Cluster, manifests: &[Value]) -> Result<Self, ClusterError> {
-        let shipped = existing(cluster, manifests.iter().rev().map(Named::of_manifest)).await?;
+        // The daemon creates it, and its namespace may be kept.
+        let key = Named::new(kind("v1", "Secret"), SYSTEM, GUARD_KEY_SECRET);
+        let names = std::iter::once(key).chain(manifests.iter().rev().map(Named::of_manifest));
+        let shipped = existing(cluster, names).await?;
         let (crd, mut daemon): (Vec<_>, Vec<_>) =
             shipped.into_iter().partition(|object| object.kind.kind == "CustomResourceDefinition");
         let mut kept = Vec::new();

@@ -5,6 +5,7 @@ use flagship_k8s_api::{ConditionType, conditions};
 use super::args::ExplainArgs;
 use super::scene::{Found, Scene};
 use crate::exit::{Exit, Stop};
+use crate::guard;
 use crate::outlook::{Outlook, outlook};
 
 pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
@@ -78,6 +79,13 @@ pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
             })
             .map(|config| config.message.clone()),
     );
+    let which = match status.leading && guard::protects(status) {
+        true => ConditionType::SplitBrainProtected,
+        false => ConditionType::Guarded,
+    };
+    let guarded =
+        conditions::get(&status.conditions, which).filter(|one| status.leading || one.status != "True");
+    because.extend(guarded.map(|guarded| guarded.message.clone()));
     if one.spec.candidate == Some(false) {
         because.push("it cannot lead because spec.candidate is false".into());
     }

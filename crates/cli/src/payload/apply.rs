@@ -13,7 +13,9 @@ use super::args::ApplyArgs;
 use super::text::text;
 use super::{diff, files};
 use crate::application::member::{LEFT_OUT_ANNOTATION, Member, State, UNRELEASED_ANNOTATION, unlisted};
-use crate::application::objects::{catalog, id_of, ids_in_annotation, ids_to_annotation, listed, locate};
+use crate::application::objects::{
+    catalog, id_of, ids_in_annotation, ids_to_annotation, itemized, listed, locate,
+};
 use crate::application::permissions;
 use crate::application::release::{Release, remove_unused};
 use crate::exit::{Exit, Stop};
@@ -209,6 +211,10 @@ impl<'a> Rollout<'a> {
         for update in self.standbys.iter().chain([&self.leader]).filter(|_| !self.args.take_over) {
             update.refuse_takeovers().await?;
         }
+        // A rollback must stay possible.
+        for update in self.standbys.iter().chain([&self.leader]).filter(|_| !self.args.rollback) {
+            update.refuse_unguardable().await?;
+        }
         let changes = self.leader.dry_run().await?;
         print(&text(&changes, Style::detect())?)?;
         if changes.changes.is_empty() {
@@ -335,6 +341,25 @@ impl Update {
             }
         }
         Ok(())
+    }
+
+    /// The daemon would run such a workload unguarded. One that could not be guarded before may still be updated.
+    async fn refuse_unguardable(&self) -> Result<(), Stop> {
+        let (Member { cluster, owner, .. }, spec) = (&self.member, &self.state.object.spec);
+        if !spec.election.guard || spec.apply.kube_config.is_some() || self.old == self.new {
+            return Ok(());
+        }
+        let before = self.old.guard_obstacles(cluster, owner).await.unwrap_or_default();
+        let mut added = self.new.guard_obstacles(cluster, owner).await?;
+        added.retain(|id, _| !before.contains_key(id));
+        if added.is_empty() {
+            return Ok(());
+        }
+        Err(Stop::failure(format!(
+            "{}: spec.election.guard is true, but this release would run unguarded pods; nothing was changed:{}",
+            cluster.context,
+            itemized(added.values().flatten())
+        )))
     }
 
     async fn dry_run(&self) -> Result<flagship_payload::Changes, Stop> {

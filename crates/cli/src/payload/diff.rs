@@ -53,7 +53,8 @@ pub(super) async fn of_member(
     texts: Vec<SourceText>,
 ) -> Result<Changes, Stop> {
     let parts = texts.into_iter().map(Part::Here).collect();
-    let payload = Payload { owner: owner.clone(), place: None, parts, wrong: Vec::new(), apply: None };
+    let payload =
+        Payload { owner: owner.clone(), place: None, parts, wrong: Vec::new(), apply: None, guard: false };
     let daemon = crate::writer::read(cluster, &crate::install::deployment()).await;
     // A daemon that cannot be read refuses such objects itself.
     let is_confined = matches!(daemon, Ok(Some(daemon)) if !allows_cross_namespace(&daemon));
@@ -153,6 +154,8 @@ async fn compare(
     let plan = plan.map_err(|error| unplanned(context, error))?;
     let force = apply.is_some_and(|apply| apply.force);
     let status = object.and_then(|object| object.status.as_ref());
+    let plan = crate::guard::as_applied(&payloads, plan, status).await;
+    let plan = plan.map_err(|error| unanswered(context, error))?;
     let known = status.map(|status| Progress::restored(status, Inventory::from_status(&status.inventory)));
     let known = known.unwrap_or_default();
     let checked = payloads.examine(&plan, Term::NONE, force, &known).await;

@@ -31,6 +31,8 @@ pub(super) struct Payload {
     pub(super) wrong: Vec<String>,
     /// How it is to be applied, if its MultiCluster says so.
     pub(super) apply: Option<(ApplySettings, Destination)>,
+    /// Whether its MultiCluster turns the guard on.
+    pub(super) guard: bool,
 }
 
 /// A part of a payload.
@@ -71,7 +73,7 @@ impl Input {
             let name = args.name.clone().unwrap_or_else(|| NAMELESS.into());
             let (owner, wrong) = (Owner { namespace, name }, Vec::new());
             let parts = texts.into_iter().map(Part::Here).collect();
-            let payload = Payload { owner, place: None, parts, wrong, apply: None };
+            let payload = Payload { owner, place: None, parts, wrong, apply: None, guard: false };
             return Ok(Self { payloads: vec![payload], beside: Vec::new() });
         }
         let usual = namespace.unwrap_or(usual);
@@ -153,8 +155,9 @@ fn payload(cluster: &Manifest, others: &[Manifest], usual: &str) -> Payload {
             None => parts.push(Part::Elsewhere(source)),
         }
     }
+    let guard = settings.as_ref().is_some_and(|settings| settings.guard);
     let apply = settings.map(|settings| (settings.apply, settings.destination));
-    Payload { owner, place: Some(cluster.place.clone()), parts, wrong, apply }
+    Payload { owner, place: Some(cluster.place.clone()), parts, wrong, apply, guard }
 }
 
 /// What the daemon reads in the object, and what it cannot use. If that is not about the payload, that is read all the same.

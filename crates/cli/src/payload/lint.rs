@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use flagship_payload::{Plan, PlannedObject};
 use serde::Serialize;
 
 use super::args::LintArgs;
@@ -36,7 +37,7 @@ pub(super) fn run(args: &LintArgs) -> Result<Exit, Stop> {
 enum Level {
     /// Can be applied, but somebody should know.
     Warn,
-    /// Keeps the payload from being applied.
+    /// Keeps the payload from being applied as specified.
     Fail,
 }
 
@@ -76,7 +77,8 @@ impl Report {
         let mut objects = 0;
         for payload in &input.payloads {
             let outlook = look(payload, &input.beside, reach(&args.input));
-            objects += outlook.plan.map_or(0, |plan| plan.objects().len());
+            let planned = outlook.plan.as_ref().map(Plan::objects).unwrap_or_default();
+            objects += planned.len();
             let owner = &payload.owner;
             let named = payload.place.is_some() || args.input.name.is_some();
             let finding = |level| {
@@ -88,6 +90,11 @@ impl Report {
                 }
             };
             findings.extend(outlook.failures.into_iter().map(finding(Level::Fail)));
+            if payload.guard {
+                findings.extend(
+                    planned.iter().flat_map(PlannedObject::guard_obstacles).map(finding(Level::Fail)),
+                );
+            }
             findings.extend(outlook.warnings.into_iter().map(finding(Level::Warn)));
         }
         Self::counted(findings, objects)

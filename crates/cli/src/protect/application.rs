@@ -15,7 +15,7 @@ use super::selection::{
 };
 use super::site::Site;
 use crate::application::member::{LEFT_OUT_ANNOTATION, State};
-use crate::application::objects::{controller, ids_in_annotation, listed};
+use crate::application::objects::{controller, ids_in_annotation, itemized, listed};
 use crate::application::release::Release;
 use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, items, kind, multiclusters};
@@ -82,8 +82,7 @@ fn refuse(errors: &[String]) -> Result<(), Stop> {
     if errors.is_empty() {
         return Ok(());
     }
-    let lines: Vec<String> = errors.iter().map(|error| format!("\n  {}", printable(error))).collect();
-    Err(Stop::failure(format!("cannot protect the application; nothing was changed:{}", lines.concat())))
+    Err(Stop::failure(format!("cannot protect the application; nothing was changed:{}", itemized(errors))))
 }
 
 async fn resumed(roots: &Roots, from: &Site, state: &State) -> Result<(Release, Selection), Stop> {

@@ -44,6 +44,9 @@ pub struct ProtectArgs {
     /// Name of a witness that `connect` did not set up
     #[arg(long, value_name = "NAME")]
     pub witness: Option<MemberName>,
+    /// Make the pods stop themselves when the leader lease runs out. Needs Quorum mode, and rolls the pods once
+    #[arg(long)]
+    pub guard: bool,
     /// Confirm that Helm, Flux or Argo CD no longer manages the objects, and remove its marks from them
     #[arg(long)]
     pub take_over: bool,

@@ -1,11 +1,12 @@
 //! `flagship protect` and `flagship unprotect`: a running application becomes the payload of a fleet, or stops being one.
-//! Neither restarts a pod.
+//! Neither restarts a pod, except to add or remove the guard.
 //!
 //! Until the founder has adopted the objects, its daemon could not stop them. So the standbys are no candidates until then.
 
 mod application;
 pub(crate) mod args;
 mod election;
+mod guard;
 mod namespace;
 mod roots;
 mod selection;
@@ -86,6 +87,7 @@ impl<'a> Protection<'a> {
         for (at, site) in sites.iter().enumerate().filter(|(_, site)| site.state.is_none()) {
             site.try_payload(&application.release, at == 0).await?;
         }
+        guard::check(args, &sites, &election, &application.release).await?;
         say(&election::describe(&election))?;
         if application.has_volumes() {
             say(
@@ -118,6 +120,9 @@ impl<'a> Protection<'a> {
         };
         for spec in [&role, payload, &json!({"election": self.election})] {
             merge(&mut manifest["spec"], spec);
+        }
+        if guard::is_on_in_any(&self.sites) {
+            merge(&mut manifest["spec"], &guard::spec(true));
         }
         merge(
             &mut manifest["metadata"]["annotations"],
@@ -169,6 +174,7 @@ impl<'a> Protection<'a> {
                 .await?;
         }
         if writer.dry_run {
+            self.guard().await?;
             return say("Dry run: nothing was changed.");
         }
         let leader = self.leader();
@@ -186,7 +192,20 @@ impl<'a> Protection<'a> {
             standby.wait_until_standing_by(writer).await?;
         }
         wait_until_fit(writer, leader, &standbys).await?;
+        self.guard().await?;
         self.next_steps(leader, &standbys)
+    }
+
+    /// Turns the guard on, or suggests it.
+    async fn guard(&self) -> Result<(), Stop> {
+        let writer = &self.args.writer;
+        if self.args.guard {
+            guard::turn_on(writer, &self.sites).await?;
+            self.leader().wait_until_serving(writer, "the guarded pods to be ready", Duration::ZERO).await?;
+        } else if self.election["mode"] == "Quorum" && !guard::is_on_in_any(&self.sites) {
+            guard::suggest(&self.sites, &self.application.release).await?;
+        }
+        Ok(())
     }
 
     /// It may have failed over since an earlier run.
@@ -223,6 +242,9 @@ impl<'a> Protection<'a> {
             merge(&mut member["spec"]["election"], &self.election);
             if is_adopted && site.state.as_ref().is_none_or(|state| state.has(ADOPTING_ANNOTATION)) {
                 merge(&mut member, &Self::finished());
+            }
+            if is_adopted && self.args.guard {
+                merge(&mut member["spec"], &guard::spec(true));
             }
             let file = |what: &str| format!("{}.{}{what}", owner.namespace, owner.name);
             // All applications of a namespace share this file.
@@ -291,7 +313,12 @@ fn election(args: &ProtectArgs, sites: &[Site]) -> Result<Value, Stop> {
     }
     let connected = sites.iter().all(|site| site.has_witness).then_some(WITNESS);
     match states().next().filter(|_| args.mode.is_none()) {
-        Some(state) => Ok(state.json["spec"].get("election").cloned().unwrap_or_else(|| json!({}))),
+        Some(state) => {
+            let mut election = state.json["spec"]["election"].as_object().cloned().unwrap_or_default();
+            // Each member keeps its own.
+            election.remove("guard");
+            Ok(election.into())
+        }
         None => {
             election::choose(args.mode, &names, args.witness.as_ref().map(MemberName::as_str).or(connected))
         }

@@ -10,6 +10,7 @@ use super::roots::Roots;
 use crate::application::objects::{id_of, locate};
 use crate::cluster::Cluster;
 use crate::exit::Stop;
+use crate::guard::is_trial;
 use crate::writer::{list, read};
 
 /// The kinds that run pods, that refer to workloads, or that give them permissions.
@@ -81,6 +82,7 @@ impl Namespace<'_> {
         let served = kinds.filter_map(|kind| self.catalog.preferred(&kind));
         let lists =
             try_join_all(served.map(|kind| list(self.cluster, &kind.resource, self.name, selector))).await?;
-        Ok(lists.into_iter().flatten().map(|object| (id_of(&object, self.name), object)).collect())
+        let objects = lists.into_iter().flatten().filter(|object| !is_trial(object));
+        Ok(objects.map(|object| (id_of(&object, self.name), object)).collect())
     }
 }

@@ -1,7 +1,7 @@
 //! `flagship unprotect`: removes a fleet and leaves its application running in the leader's cluster.
 //!
 //! The order keeps it running, and only there: first nobody else may lead; then the leader stops depending on votes; then
-//! the standbys go; the leader goes last, and orphans its payload.
+//! the standbys go; the leader goes last, and orphans its payload. Before all that, the guard is removed.
 
 use std::path::Path;
 
@@ -13,6 +13,7 @@ use flagship_types::Callsign;
 use serde_json::{Value, json};
 
 use super::args::UnprotectArgs;
+use super::guard::GuardRemoval;
 use crate::application::member::{ADOPTING_ANNOTATION, Member, State, unlisted};
 use crate::application::objects::{
     FLEET_ANNOTATION, SUPPORTS_LABEL, catalog, ids_in_annotation, ids_to_annotation, listed, locate,
@@ -62,6 +63,13 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
         Err(stop) => return Err(stop),
     };
     let removal = Removal::plan(&scene, writer).await?;
+    if let Some(guard) = GuardRemoval::plan(&removal.members)? {
+        if let Some(dir) = &writer.export {
+            return guard.export(writer, dir).map(|()| Exit::Success);
+        }
+        guard.run(writer).await?;
+        removal.refuse_if_moved().await?;
+    }
     if let Some(dir) = &writer.export {
         return removal.export(dir).map(|()| Exit::Success);
     }
@@ -129,6 +137,16 @@ impl<'a> Removal<'a> {
 
     fn standbys(&self) -> impl Iterator<Item = &(Member, State)> {
         self.members.iter().filter(|(member, _)| Some(&member.name) != self.leader.as_ref())
+    }
+
+    /// After a failover during the guard's rollout, this plan would withdraw the new leader.
+    async fn refuse_if_moved(&self) -> Result<(), Stop> {
+        for (standby, _) in self.standbys() {
+            if standby.read().await?.is_some_and(|state| state.status.leading) {
+                return Err(moved(standby));
+            }
+        }
+        Ok(())
     }
 
     async fn run(&self) -> Result<(), Stop> {

@@ -67,6 +67,11 @@ fn block(fleet: &FleetView, now: Timestamp, wide: bool, style: Style) -> String 
         let note = printable(&format!("{member} is drained{reason}: it leads only if no other member can"));
         out.push_str(&(style.paint(Tone::Warning, &note) + "\n"));
     }
+    for member in &fleet.members {
+        if let Some(count) = member.guard.filter(|count| count.pods > 0) {
+            out.push_str(&format!("{count} in {}\n", printable(&member.member)));
+        }
+    }
     let mut said = BTreeSet::new();
     for member in fleet.members.iter().filter(|member| !member.daemon_down) {
         conditions(&mut out, member, &mut said, style);

@@ -10,6 +10,7 @@ use flagship_types::Role;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use crate::guard::GuardCount;
 use crate::hints::Hints;
 use crate::liveness::Renewal;
 use crate::workloads::Workloads;
@@ -194,6 +195,9 @@ pub(crate) struct MemberView {
     /// Whether its payload differs from the leader's; absent for the leader, and if that is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) payload_differs: Option<bool>,
+    /// Absent if the guard is not in use, or its daemon is down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) guard: Option<GuardCount>,
     /// How the leader (or whoever knows) sees it.
     pub(crate) seen: Option<SeenView>,
     /// Where others reach it.

@@ -319,10 +319,12 @@ async fn a_failing_pod_is_shown_and_no_secret_is() {
     let container =
         json!({"name": "web", "image": "", "imageID": "", "ready": false, "restartCount": 4, "state": ended});
     let pod = json!({"metadata": {"name": "nginx-1"}, "status": {"containerStatuses": [container]}});
+    let trial = json!({"metadata": {"name": "trial", "labels": {"kube-vip.io/guard-trial": "a"}}, "status": pod["status"]});
+    set(&bench.newyork, "guard", json!({"pods": 2, "guardedPods": 1, "verified": ["a"]}));
     let tls = json!({"ca.crt": file("ca.crt"), "tls.crt": file("tls.crt"), "tls.key": file("tls.key")});
     bench.newyork.lock().unwrap().others.extend([
         (NGINX.into(), deployment(0)),
-        ("/api/v1/namespaces/default/pods".into(), json!({"metadata": {}, "items": [pod]})),
+        ("/api/v1/namespaces/default/pods".into(), json!({"metadata": {}, "items": [trial, pod]})),
         ("/api/v1/namespaces/default/secrets/flagship-tls".into(), json!({"metadata": {}, "data": tls})),
     ]);
     set(&bench.newyork, "conditions", json!([condition("Serving", "False", "Unavailable", HOSTILE)]));
@@ -336,6 +338,8 @@ async fn a_failing_pod_is_shown_and_no_secret_is() {
         let state = bench.until("/fleets/0/cells/0/certificate/warnings", json!([])).await;
         let (row, detail) = (&state["fleets"][0], &state["detail"]);
         assert_eq!(row["state"], "notServing");
+        assert_eq!(detail["members"][0]["workloads"][0]["pods"][0]["name"], "nginx-1");
+        assert_eq!(detail["members"][0]["guard"], json!({"pods": 2, "guardedPods": 1}));
         let expires: Timestamp =
             serde_json::from_value(row["cells"][0]["certificate"]["expires"].clone()).unwrap();
         assert_eq!(expires.duration_since(Timestamp::now()).as_hours() / 24, 39);

@@ -163,7 +163,7 @@ impl World {
     }
 }
 
-fn discovery(group: &str, kinds: &[(&str, &str)]) -> Value {
+pub fn discovery(group: &str, kinds: &[(&str, &str)]) -> Value {
     let resources = kinds.iter().map(|(resource, kind)| {
         json!({"resource": resource, "scope": "Namespaced", "singularResource": "", "verbs": ["get", "list", "patch"],
             "responseKind": {"group": group, "version": "v1", "kind": kind}})

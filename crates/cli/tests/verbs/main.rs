@@ -6,6 +6,7 @@ mod dashboard;
 mod drain;
 mod drill;
 mod estate;
+mod guard;
 mod install;
 mod many_fleets;
 mod operator;

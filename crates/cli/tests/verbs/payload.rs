@@ -310,3 +310,19 @@ async fn a_diff_that_fails_never_looks_like_a_difference() {
     let (exit, text) = of_file("diff", &two, &["--kubeconfig", &kubeconfig]).await;
     assert!(exit == Exit::Usage && text.contains("--name") && text.contains("newyork, sheffield"), "{text}");
 }
+
+#[tokio::test]
+async fn lint_names_what_cannot_be_guarded() {
+    let (on, with_command) =
+        ("mode: Quorum, voters: [a], guard: true", WEB.replace("env:", "command: [web], env:"));
+    for (election, payload, exit, expected) in [
+        (on, WEB, Exit::Failure, "container web has no command: set command"),
+        (on, &with_command, Exit::Success, "is valid"),
+        ("mode: Quorum, voters: [a]", WEB, Exit::Success, "is valid"),
+        ("guard: true", &with_command, Exit::Failure, "spec.election.guard: requires Quorum"),
+    ] {
+        let spec = format!("  election: {{{election}}}\n  payload: |\n{}", indented(payload));
+        let (actual, text) = of_file("lint", &multicluster("a", &spec), &[]).await;
+        assert!(actual == exit && text.contains(expected), "{election}: {text}");
+    }
+}

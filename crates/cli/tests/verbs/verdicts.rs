@@ -5,6 +5,7 @@
 use flagship_cli::Exit;
 use serde_json::{Value, json};
 
+use crate::estate::assert_says;
 use crate::support::{Api, BOTH, Fleet, fleet, said};
 
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/default/deployments/nginx";
@@ -124,4 +125,45 @@ async fn a_stuck_rollout_that_serves_is_not_called_an_outage() {
     let (exit, text) = run(&fleet, &["explain"]).await;
     assert!(exit == Exit::Failure && text.contains("might not survive a failover"), "{text}");
     assert!(text.contains("the status of newyork may be stale"), "no Lease can be read here: {text}");
+}
+
+#[tokio::test]
+async fn an_incomplete_guard_is_reported() {
+    let fleet = after(|leader, _| {
+        leader.objects[0]["spec"]["election"] =
+            json!({"mode": "Quorum", "voters": ["newyork"], "guard": true});
+        leader.objects[0]["status"]["guard"] = json!({"pods": 3, "guardedPods": 2});
+        leader.forbidden.push("pods");
+        reports(leader, "Guarded", "False", "UnguardedPods");
+    })
+    .await;
+    let (exit, text) = run(&fleet, &["status", "--fail-on-trouble"]).await;
+    assert!(exit == Exit::Failure && text.contains("2 of 3 pods are guarded in newyork"), "{text}");
+    assert_says(&run(&fleet, &["explain"]).await.1, &["newyork: details"]);
+    assert_says(
+        &run(&fleet, &["check"]).await.1,
+        &[
+            "warn federation: Guarded=False in newyork",
+            "unguarded in sheffield",
+            "watch, create, patch, delete pods",
+        ],
+    );
+}
+
+#[tokio::test]
+async fn guarded_pods_need_no_api_server_to_stop() {
+    let cases: [Change; 2] = [
+        |_, standby| reports(standby, "SplitBrainProtected", "False", "LeaderCannotStop"),
+        |leader, _| {
+            let lost = json!({"name": "paris", "state": "Down", "role": "Leader"});
+            leader.objects[0]["status"]["members"].as_array_mut().unwrap().push(lost);
+        },
+    ];
+    for change in cases {
+        let fleet = after(change).await;
+        assert_eq!(run(&fleet, &["explain"]).await.0, Exit::Failure);
+        reports(&mut fleet.newyork.lock().unwrap(), "SplitBrainProtected", "True", "Guarded");
+        let (exit, text) = run(&fleet, &["explain"]).await;
+        assert_eq!(exit, Exit::Success, "{text}");
+    }
 }

@@ -105,6 +105,7 @@ function member(seat, row) {
         {},
         seat.context !== seat.member && fact("Context", seat.context),
         fact("Rank", String(seat.rank)),
+        seat.guard && fact("Guarded pods", `${seat.guard.guardedPods} of ${seat.guard.pods}`),
         fact("Revision", revision(seat) ?? "unknown"),
         fact("Certificate", seat.certificate ? days(seat.certificate) : "unknown"),
       ),

@@ -21,7 +21,7 @@
  *   problem: string | null, pods: Pod[], morePods: number, podsError: string | null}} Workload
  * @typedef {{kind: string, namespace: string, name: string, state: string}} PayloadObject
  * @typedef {{to: string, state: string, since: string | null, address: string | null}} Link
- * @typedef {{rank: number, why: Message | null, stale: boolean,
+ * @typedef {{rank: number, guard: {pods: number, guardedPods: number} | null, why: Message | null, stale: boolean,
  *   conditions: {name: string, reason: string, message: Message}[], certificateError: string | null, links: Link[],
  *   objects: PayloadObject[], workloads: Workload[], workloadsReadAt: string | null}} Member
  * @typedef {{detectedMs?: number, predecessorStoppedMs?: number, electedMs?: number, payloadCreatedMs?: number,

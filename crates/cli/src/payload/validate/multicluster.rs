@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use flagship_k8s_api::{FieldError, MultiCluster, MultiClusterSpec, crd};
+use flagship_k8s_api::{FieldError, Mode, MultiCluster, MultiClusterSpec, crd};
 use flagship_payload::Manifest;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource as _;
@@ -38,9 +38,9 @@ pub(in crate::payload) fn check(manifest: &Manifest) -> (Option<MultiClusterSpec
         Err(_) if !errors.is_empty() => return (None, errors),
         Err(error) => return (None, vec![FieldError::new("spec", error)]),
     };
-    // The daemon's checks cover the CRD's validation rules but one, and word their advice for the field.
+    // The daemon's checks cover the CRD's validation rules but two, and word their advice for the field.
     let mut precise = spec.settings().err().unwrap_or_default();
-    precise.extend(follow_errors(&spec));
+    precise.extend(follow_errors(&spec).chain(guard_error(&spec)));
     errors.retain(|error| precise.iter().all(|other| other.path != error.path));
     errors.extend(precise);
     (Some(spec), errors)
@@ -84,7 +84,12 @@ fn schema_errors(body: &Value) -> Vec<FieldError> {
     unknown.chain(findings.invalid).collect()
 }
 
-/// The one validation rule that the daemon leaves to the API server.
+fn guard_error(spec: &MultiClusterSpec) -> Option<FieldError> {
+    (spec.election.guard && spec.election.mode != Some(Mode::Quorum)).then(|| {
+        FieldError::new("spec.election.guard", "requires Quorum mode: set mode to Quorum, or remove guard")
+    })
+}
+
 fn follow_errors(spec: &MultiClusterSpec) -> impl Iterator<Item = FieldError> {
     let entries = spec.follow.iter().enumerate().filter(|_| spec.apply.kube_config.is_some());
     entries.filter(|(_, entry)| entry.addresses.is_empty() || entry.local.is_some()).map(|(at, _)| {

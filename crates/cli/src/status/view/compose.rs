@@ -15,6 +15,7 @@ use super::{
 };
 use crate::advice;
 use crate::cluster::{is_refused_copy, member_name};
+use crate::guard::GuardCount;
 use crate::hints::{as_text, quoted};
 use crate::liveness::{
     Renewal, Silence, Witness, age, explain, forgot, left_behind, next, says_it_leads, silence, staleness,
@@ -241,6 +242,7 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         ready: has_status.then(|| conditions::is_true(&status.conditions, ConditionType::Ready)),
         payload: (total > 0).then_some(PayloadView { ready, total }),
         payload_differs: payload_differs(&found.name, all, authority),
+        guard: found.fresh().and_then(GuardCount::of),
         // What a dead daemon said last of others is old.
         seen: seen(&found.name, all, authority)
             .map(|(seen, _)| seen)
@@ -304,6 +306,7 @@ fn known_from_others(found: &[Found<'_>], authority: Option<&str>) -> Vec<Member
             ready: None,
             payload: None,
             payload_differs: payload_differs(name, found, authority),
+            guard: None,
             seen: Some(seen),
             address: row.address,
             leader: None,
@@ -340,7 +343,7 @@ fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
     let quorum = status.configuration.as_ref().is_some_and(|config| config.mode == "Quorum");
     let fine_when = |kind: &str| match kind {
         "Stalled" | "Reconciling" => Some("False"),
-        "Ready" | "Joined" | "ConfigInForce" | "Fenced" | "Followed" => Some("True"),
+        "Ready" | "Joined" | "ConfigInForce" | "Fenced" | "Followed" | "Guarded" => Some("True"),
         "SplitBrainProtected" if quorum => Some("True"),
         "PayloadApplied" | "Serving" if leads => Some("True"),
         _ => None,

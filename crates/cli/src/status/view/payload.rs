@@ -3,6 +3,7 @@
 use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
 
 use super::{FleetView, MemberView};
+use crate::guard;
 use crate::liveness::left_behind;
 use crate::workloads::Workloads;
 
@@ -23,12 +24,16 @@ pub(super) fn alarm(
             || (status.leading && leads(name) && !is_unapplied(status))
     };
     let holders = statuses.iter().filter(has_it).map(|(name, _)| *name);
+    let leader = statuses.iter().find(|(name, status)| status.leading && leads(name));
+    let is_guarded = leader.is_some_and(|(_, status)| guard::protects(status));
     // A leader that was lost with its API server may have left its payload running.
-    let lost =
-        fleet.members.iter().filter(|one| one.is_unasked() && one.may_lead).map(|one| one.member.as_str());
+    let lost = fleet
+        .members
+        .iter()
+        .filter(|one| one.is_unasked() && one.may_lead && !is_guarded)
+        .map(|one| one.member.as_str());
     let followed = fleet.followed.as_deref().filter(|name| !may_lead(name));
     let places: Vec<&str> = holders.chain(lost).chain(followed).collect();
-    let leader = statuses.iter().find(|(name, status)| status.leading && leads(name));
     Some(match (places.as_slice(), leader) {
         ([], Some((name, _))) => {
             format!("THE PAYLOAD IS NOT RUNNING: the leader, {name}, has not applied it")
