@@ -1,6 +1,6 @@
 //! `flagship uninstall`: what `deploy/uninstall.sh` does, for whoever has only the binary.
 
-use flagship_k8s_api::GUARD_KEY_SECRET;
+use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ const FOLLOW: &str = "kube-vip-multi-cluster-follow";
 struct Installed {
     /// The daemon, its rights and its namespace.
     daemon: Vec<Named>,
-    /// Fencing policies, then the CRD. A policy that outlives the CRD cannot be evaluated, and then refuses
+    /// Admission policies, then the CRD. A policy that outlives the CRD cannot be evaluated, and then refuses
     /// everybody's writes to what was the payload.
     api: Vec<Named>,
     /// What stays for a person to decide on, and why.
@@ -132,7 +132,10 @@ impl Installed {
                 )),
             }
         }
-        let mut api = Vec::new();
+        // Those of `deploy/extra/guard-operators.yaml`.
+        let guard = ["MutatingAdmissionPolicyBinding", "MutatingAdmissionPolicy"]
+            .map(|name| Named::new(kind("admissionregistration.k8s.io/v1", name), "", GUARD_NAME));
+        let mut api = existing(cluster, guard).await?;
         for fence in ["ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy"] {
             let fences = list(cluster, &kind("admissionregistration.k8s.io/v1", fence), "", FENCES).await?;
             api.extend(fences.into_iter().map(|(name, _)| name));

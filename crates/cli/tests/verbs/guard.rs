@@ -19,6 +19,7 @@ const WEB: &str = "/apis/apps/v1/namespaces/default/deployments/web";
 const MEMBER: &str = "/apis/kube-vip.io/v1alpha1/namespaces/default/multiclusters/web";
 const DAEMON: &str = "/apis/apps/v1/namespaces/kube-vip-multi-cluster-system/deployments/kube-vip-multi-cluster-controller-manager";
 const KEY: &str = "/api/v1/namespaces/kube-vip-multi-cluster-system/secrets/flagship-guard-key";
+const POLICY: &str = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies/flagship-guard";
 const PROTECT: &str = "protect deployment/web --from east --to west --witness witness --timeout 1ms";
 const UNPROTECT: &str = "unprotect web --context east,west --timeout 1ms";
 
@@ -253,9 +254,9 @@ async fn unprotect_changes_nothing_else_until_the_guard_is_gone() {
 #[tokio::test]
 async fn uninstall_refuses_guarded_pods_and_later_removes_the_key() {
     let pair = Pair::guarded().await;
-    pair.east().objects.insert(KEY.into(), json!({"metadata": {}}));
+    pair.east().objects.extend([KEY, POLICY].map(|path| (path.into(), json!({"metadata": {}}))));
     pair.changes_nothing(Exit::Failure, "uninstall --context east", "spec.election.guard").await;
     pair.run(Exit::Success, UNPROTECT).await;
     pair.run(Exit::Success, "uninstall --context east").await;
-    assert!(!pair.east().objects.contains_key(KEY));
+    assert!(!pair.east().objects.keys().any(|path| path == KEY || path == POLICY));
 }
