@@ -25,6 +25,14 @@ pub(crate) fn spawn_node(
     flagship_node::spawn(config, links, signer, events, store)
 }
 
+/// Whether guards count a permit from the arrival of the answer.
+pub(crate) fn counts_from_receipt() -> bool {
+    #[cfg(feature = "planted-bugs")]
+    return planted::FROM_RECEIPT.get().is_some();
+    #[cfg(not(feature = "planted-bugs"))]
+    false
+}
+
 /// Plants a bug in all that this process runs.
 ///
 /// # Errors
@@ -70,6 +78,8 @@ mod planted {
         Controller(PlantedBug),
         /// A wrong line in the election.
         Election(ElectionBug),
+        /// In this crate's driver of the guard.
+        CountedFromReceipt,
     }
 
     /// A bug, and what is to catch it within [`SEEDS`].
@@ -102,6 +112,19 @@ mod planted {
             "OneReplica",
         ),
         controller("DelegateIgnored", PlantedBug::DelegateIgnored, "stuck-upgrade", "OneReplica"),
+        controller(
+            "PermitsWithoutLease",
+            PlantedBug::PermitsWithoutLease,
+            "guarded-down-then-cut",
+            "OnePayload",
+        ),
+        controller("ForcedTooEarly", PlantedBug::ForcedTooEarly, "guarded-isolated-node", "DeadWhenForced"),
+        Planted {
+            name: "CountedFromReceipt",
+            bug: Bug::CountedFromReceipt,
+            plan: "guarded-late-permits",
+            invariant: "OnePayload",
+        },
         election("BarForgotten", ElectionBug::BarForgotten, "full-then-forgotten", "HeldBack"),
         election("OwedForgotten", ElectionBug::OwedForgotten, "voter-restarts", "OnePayload"),
         election("GraceNotWaited", ElectionBug::GraceNotWaited, "voter-restarts", "OnePayload"),
@@ -145,6 +168,7 @@ mod planted {
         }
     }
 
+    pub(super) static FROM_RECEIPT: OnceLock<()> = OnceLock::new();
     static IN_THE_ELECTION: OnceLock<ElectionBug> = OnceLock::new();
 
     /// The bug that every node gets.
@@ -160,6 +184,7 @@ mod planted {
         match found.bug {
             Bug::Controller(bug) => flagship_controller::plant(Some(bug)),
             Bug::Election(bug) => _ = IN_THE_ELECTION.get_or_init(|| bug),
+            Bug::CountedFromReceipt => _ = FROM_RECEIPT.set(()),
         }
         Ok(())
     }

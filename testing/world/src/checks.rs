@@ -11,7 +11,7 @@ use flagship_types::FleetConfig;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::api::{Sent, Server};
+use crate::api::{Sent, Server, is_payload_pod};
 use crate::faults::Striking;
 use crate::plan::{Fault, Plan};
 use crate::site::Site;
@@ -29,12 +29,15 @@ use replicas::OneReplica;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 pub(crate) enum Invariant {
     /// Quorum: never two payloads while both clusters had a working daemon and API server for a lease and a stop grace.
+    /// A guarded process has no such excuse.
     OnePayload,
+    /// The daemon deletes a guarded pod by force only when its process is dead.
+    DeadWhenForced,
     /// Quorum: no payload begins beside one whose leader had the time to say that it could not stop it.
     HeldBack,
     /// Quorum: a leader that could renew its lease deletes serving pods only for a failback or a switchover.
     KeepsLead,
-    /// Under benign disturbances no serving pod is deleted, and the payload does not move.
+    /// Under benign disturbances no serving pod is deleted or stopped by its guard, and the payload does not move.
     NoHarm,
     /// Once faults end, a payload serves within a fixed time.
     Recovers,
@@ -189,7 +192,9 @@ impl Checks {
         let state = |site: &Site| {
             let (ready, running) = site.cluster.with(|_, nodes| (nodes.ready(world.now), nodes.running()));
             let objects = site.cluster.with(|server, _| left(server));
-            (ready, running, objects)
+            // A payload that stays unguarded would keep all the excuses of `OnePayload`.
+            let guarded = site.cluster.with(|_, nodes| nodes.guarded().count());
+            (if world.payload.guarded { ready.min(guarded) } else { ready }, running, objects)
         };
         let states: Vec<_> = world.sites.iter().map(state).collect();
         let whole =
@@ -258,12 +263,15 @@ impl Checks {
             );
         }
         for sent in site.cluster.take_sent() {
-            if site.is_daemons_own(&sent.key) {
+            // Removing a scheduling gate takes no write permit: the pod needs its own permit to run.
+            if site.is_daemons_own(&sent.key) || sent.body["spec"]["schedulingGates"].is_array() {
                 continue;
             }
             let sight = &self.sights[site.number];
             found.extend(unpermitted(site, sight, &sent).map(|text| (Invariant::Permitted, text)));
-            if stops_serving_pods(site, &sent, now) {
+            if world.payload.guarded && sent.key.resource == "pods" && sent.body["gracePeriodSeconds"] == 0 {
+                found.extend(forced_alive(site, &sent).map(|text| (Invariant::DeadWhenForced, text)));
+            } else if stops_serving_pods(site, &sent, now) {
                 found.extend(self.no_harm.judge(site, &sent).map(|text| (Invariant::NoHarm, text)));
                 found.extend(
                     self.keeps_lead.judge(world, site, &sent).map(|text| (Invariant::KeepsLead, text)),
@@ -275,7 +283,8 @@ impl Checks {
     fn one_payload(&mut self, world: &World, found: &mut Vec<(Invariant, String)>) {
         let is_guilty = |site: &&Site| {
             let sight = &self.sights[site.number];
-            self.counts(sight, world.now) && world.now >= sight.able_since + self.window
+            site.cluster.with(|_, nodes| nodes.guarded().next().is_some())
+                || (self.counts(sight, world.now) && world.now >= sight.able_since + self.window)
         };
         let guilty: Vec<_> = world.sites.iter().filter(is_guilty).map(|site| site.name).collect();
         if guilty.len() > 1 {
@@ -383,11 +392,17 @@ impl Sight {
     }
 }
 
-/// What of a payload is in a cluster: all pods, and its objects except PVCs, which are retained.
+/// What of a payload is in a cluster: its pods, and its objects except PVCs, which are retained.
 fn left(server: &Server) -> Vec<String> {
     let is_payload = |object: &Value| object["metadata"]["labels"][MULTICLUSTER_LABEL].is_string();
-    let all = server.store.all().filter(|(key, object)| key.resource == "pods" || is_payload(object));
+    let all = server.store.all().filter(|(key, object)| is_payload_pod(key) || is_payload(object));
     all.filter(|(key, _)| key.resource != "persistentvolumeclaims").map(|(key, _)| key.to_string()).collect()
+}
+
+/// Judges a forced deletion when it is sent.
+fn forced_alive(site: &Site, sent: &Sent) -> Option<String> {
+    let runs = site.cluster.with(|_, nodes| nodes.guarded().any(|pod| *pod == sent.key));
+    runs.then(|| format!("{} deletes {} by force while its process runs", site.name, sent.key))
 }
 
 /// Why a write to the payload should not have been sent.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flagship_k8s_api::{MULTICLUSTER_LABEL, SWITCHOVER_ANNOTATION, owner_label};
 use serde_json::{Value, json};
 
-use crate::api::{DEFINITIONS, Key, Objector, Trouble};
+use crate::api::{DEFINITIONS, Key, Objector, Outage, Trouble, delete};
 use crate::manifests;
 use crate::net::ClusterId;
 use crate::plan::{Edit, Fault, Timed, Ways, Which, Whose};
@@ -46,6 +46,8 @@ enum Undo {
     Admit(Objector),
     SetClock,
     Upgrade,
+    EndLoss,
+    EndDelay,
 }
 
 impl World {
@@ -154,13 +156,20 @@ impl World {
                 Undo::GiveLeaseBack
             }
             Fault::OldDefinition { without } => Undo::Define(self.forget_fields(id, without)),
-            Fault::NodeLost => {
-                let lost = site.cluster.with(|_, nodes| {
-                    let node = nodes.busy().first().copied().unwrap_or(0);
-                    nodes.lose(node, now);
-                    node
-                });
-                Undo::RestoreNode(lost)
+            Fault::NodeLost => lose_busy_node(site, Outage::Power, now),
+            Fault::NodeIsolated => lose_busy_node(site, Outage::Network, now),
+            Fault::KubeletDown => lose_busy_node(site, Outage::Kubelet, now),
+            Fault::ForceDeleted => {
+                site.cluster.with(|server, nodes| delete(server, nodes.guarded().next()?, Some(0), false));
+                Undo::Nothing
+            }
+            Fault::PermitsLost { percent } => {
+                site.cluster.with(|_, nodes| nodes.network.lock().loss_percent = *percent);
+                Undo::EndLoss
+            }
+            Fault::PermitsLate { ms: delay } => {
+                site.cluster.with(|_, nodes| nodes.network.lock().answer_delay = ms(*delay));
+                Undo::EndDelay
             }
             Fault::Refused(objector) => {
                 site.cluster.with(|server, _| server.objectors.push(objector.clone()));
@@ -217,6 +226,10 @@ impl World {
             }),
             Undo::SetClock => site.wall_ahead = 0,
             Undo::Upgrade => site.starts_older = false,
+            Undo::EndLoss => site.cluster.with(|_, nodes| nodes.network.lock().loss_percent = 0),
+            Undo::EndDelay => {
+                site.cluster.with(|_, nodes| nodes.network.lock().answer_delay = Duration::ZERO)
+            }
         }
     }
 
@@ -349,8 +362,16 @@ fn drain(site: &mut Site, node: usize, now: Duration) -> Undo {
     Undo::Uncordon(node)
 }
 
+fn lose_busy_node(site: &Site, outage: Outage, now: Duration) -> Undo {
+    site.cluster.with(|_, nodes| {
+        let node = nodes.busy().first().copied().unwrap_or(0);
+        nodes.lose(node, outage, now);
+        Undo::RestoreNode(node)
+    })
+}
+
 fn power_off(site: &mut Site, node: usize, now: Duration) -> Undo {
-    site.cluster.with(|_, nodes| nodes.lose(node, now));
+    site.cluster.with(|_, nodes| nodes.lose(node, Outage::Power, now));
     site.power_off(node, now);
     Undo::RestoreNode(node)
 }

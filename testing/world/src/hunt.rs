@@ -16,6 +16,8 @@ use crate::world::Outcome;
 
 /// Every so many seeds a run is made twice, to compare the trails.
 const TWICE_EVERY: u64 = 16;
+/// Without a named plan, every so many seeds also run a guarded world. Coprime with the periods in [`plans::draw`].
+const GUARDED_EVERY: u64 = 7;
 /// Runs that making a plan smaller may take.
 const MAX_SHRINKS: usize = 60;
 
@@ -133,10 +135,7 @@ impl Hunt {
     /// # Errors
     /// There is no such plan, or no process can be started.
     pub fn hunt(&self, tell: impl Fn(&Caught) + Sync) -> io::Result<Bag> {
-        let unknown = || {
-            let known = plans::names().join(", ");
-            io::Error::new(io::ErrorKind::InvalidInput, format!("there is no such plan; there are {known}"))
-        };
+        let unknown = || io::Error::new(io::ErrorKind::InvalidInput, plans::unknown());
         plans::draw(0, self.plan.as_deref()).ok_or_else(unknown)?;
         let (next, over, began) = (AtomicU64::new(self.seeds.start), AtomicBool::new(false), Instant::now());
         let bag = Mutex::new(Bag::default());
@@ -148,16 +147,20 @@ impl Hunt {
                 else {
                     return Ok(());
                 };
-                let outcome = self.run_seed(seed, &plan)?;
-                let Ok(mut bag) = bag.lock() else { return Ok(()) };
-                bag.runs += 1;
-                bag.seconds += outcome.seconds;
-                bag.requests += outcome.requests;
-                if let Some(violation) = outcome.violations.into_iter().next() {
-                    let caught = Caught { seed, plan, violation };
-                    tell(&caught);
-                    bag.caught.push(caught);
-                    over.fetch_or(!self.keep_going, Ordering::Relaxed);
+                let adds_guarded = self.plan.is_none() && seed.is_multiple_of(GUARDED_EVERY);
+                let guarded = plans::draw(seed, Some(plans::ANY_GUARDED)).filter(|_| adds_guarded);
+                for plan in [plan].into_iter().chain(guarded) {
+                    let outcome = self.run_seed(seed, &plan)?;
+                    let Ok(mut bag) = bag.lock() else { return Ok(()) };
+                    bag.runs += 1;
+                    bag.seconds += outcome.seconds;
+                    bag.requests += outcome.requests;
+                    if let Some(violation) = outcome.violations.into_iter().next() {
+                        let caught = Caught { seed, plan, violation };
+                        tell(&caught);
+                        bag.caught.push(caught);
+                        over.fetch_or(!self.keep_going, Ordering::Relaxed);
+                    }
                 }
             }
             Ok(())

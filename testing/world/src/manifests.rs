@@ -18,6 +18,9 @@ const IMAGE: &str = "web:1";
 pub(crate) fn member(number: ClusterId, plan: &Plan) -> Value {
     let others = (0..plan.clusters).filter(|other| *other != number);
     let election = match plan.quorum {
+        true if plan.payload.guarded => {
+            json!({"mode": "Quorum", "voters": &NAMES[..plan.clusters], "guard": true})
+        }
         true => json!({"mode": "Quorum", "voters": &NAMES[..plan.clusters]}),
         false => json!({}),
     };
@@ -57,13 +60,21 @@ pub(crate) fn payload(payload: &Payload, edits: &[Edit]) -> String {
         objects.push(workload("Deployment", "worker", MISSING_IMAGE, payload));
     }
     if edits.contains(&Edit::WaitingClaim) {
-        objects.extend(nightly_dump());
+        objects.extend(nightly_dump(payload));
     }
     objects.iter().map(|object| format!("{object}\n")).collect::<Vec<_>>().join("---\n")
 }
 
 fn config_map(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"colour": "blue"}})
+}
+
+fn container(name: &str, image: &str, payload: &Payload) -> Value {
+    let mut container = json!({"name": name, "image": image});
+    if payload.guarded {
+        container["command"] = json!(["/serve"]);
+    }
+    container
 }
 
 fn workload(kind: &str, name: &str, image: &str, payload: &Payload) -> Value {
@@ -77,7 +88,7 @@ fn workload(kind: &str, name: &str, image: &str, payload: &Payload) -> Value {
                 "metadata": {"labels": labels, "annotations": {ENDS_IN_MS: payload.ends_in_ms.to_string()}},
                 "spec": {
                     "terminationGracePeriodSeconds": payload.grace_seconds,
-                    "containers": [{"name": name, "image": image}],
+                    "containers": [container(name, image, payload)],
                 },
             },
         },
@@ -85,7 +96,7 @@ fn workload(kind: &str, name: &str, image: &str, payload: &Payload) -> Value {
 }
 
 /// A late-binding PVC, and its only consumer, which is not due during a run.
-fn nightly_dump() -> [Value; 2] {
+fn nightly_dump(payload: &Payload) -> [Value; 2] {
     let claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "dumps"},
         "spec": {
@@ -94,7 +105,7 @@ fn nightly_dump() -> [Value; 2] {
         },
     });
     let pod = json!({
-        "restartPolicy": "Never", "containers": [{"name": "dump", "image": IMAGE}],
+        "restartPolicy": "Never", "containers": [container("dump", IMAGE, payload)],
         "volumes": [{"name": "dumps", "persistentVolumeClaim": {"claimName": "dumps"}}],
     });
     let job = json!({

@@ -46,6 +46,9 @@ pub(crate) struct Payload {
     /// Additional ConfigMaps.
     #[serde(default)]
     pub(crate) config_maps: usize,
+    /// Sets `spec.election.guard`, and gives the containers and clusters what it needs. Quorum only.
+    #[serde(default)]
+    pub(crate) guarded: bool,
 }
 
 /// A fault with its time.
@@ -146,6 +149,16 @@ pub(crate) enum Fault {
     NodeDead(Which),
     /// The payload is edited in every cluster, and reverted afterwards.
     Edited(Edit),
+    /// The kubelet and the payload's pods on one node reach nobody, and keep running.
+    NodeIsolated,
+    /// The kubelet of a node with pods of the payload is stopped.
+    KubeletDown,
+    /// A user deletes a running guarded pod by force.
+    ForceDeleted,
+    /// A share of the datagrams between guards and daemon is lost, in each direction.
+    PermitsLost { percent: u64 },
+    /// The daemon's answers to guards take this long.
+    PermitsLate { ms: u64 },
 }
 
 /// An edit after which the payload serves but never finishes rolling out.

@@ -9,9 +9,11 @@ use crate::timings::{self, millis};
 
 mod aimed;
 mod benign;
+mod guarded;
 
 use aimed::AIMED;
 use benign::BENIGN;
+use guarded::GUARDED;
 
 /// A fleet needs so long until its payload runs and nothing moves any more, in milliseconds.
 const SETTLED: u64 = millis(timings::SETTLED);
@@ -58,8 +60,21 @@ const NEWER_FIELDS: [&str; 5] =
     ["vote.leaseDuration", "vote.stopGrace", "promise", "chosen", "replacedConfiguration"];
 
 /// The names of all kinds of plans.
-pub(crate) fn names() -> Vec<&'static str> {
+fn names() -> Vec<&'static str> {
     KINDS.iter().chain(AIMED).chain(BENIGN).map(|(name, _)| *name).chain(["mixed"]).collect()
+}
+
+/// Draws a guarded world of any kind. `guarded-KIND` draws one kind.
+pub(crate) const ANY_GUARDED: &str = "guarded";
+
+/// The error for a name that [`draw`] does not know.
+pub(crate) fn unknown() -> String {
+    let guarded: Vec<_> = GUARDED.iter().map(|(name, _)| format!("guarded-{name}")).collect();
+    format!(
+        "there is no such plan; there are {}, each also as guarded-NAME, and guarded, {}",
+        names().join(", "),
+        guarded.join(", ")
+    )
 }
 
 /// A plan in the making.
@@ -70,11 +85,20 @@ struct Draft {
 
 /// The plan of a seed. Without a name it is of any kind, or a mix of two. `None`: there is no such kind.
 pub(crate) fn draw(seed: u64, name: Option<&str>) -> Option<Plan> {
+    let (guarded, name) = match name.and_then(|name| name.strip_prefix(ANY_GUARDED)) {
+        Some("") => (true, None),
+        Some(kind) => (true, Some(kind.strip_prefix('-')?)),
+        None => (false, name),
+    };
+    let mut known = KINDS.iter().chain(AIMED).chain(BENIGN).chain(GUARDED.iter().filter(|_| guarded));
     let mut rng = Pcg64Mcg::seed_from_u64(seed);
     let mut any = || KINDS[rng.random_range(1..KINDS.len())];
     let kinds: Vec<Kind> = match name {
         Some("mixed") => vec![any(), any()],
-        Some(name) => vec![*KINDS.iter().chain(AIMED).chain(BENIGN).find(|(known, _)| *known == name)?],
+        Some(name) => vec![*known.find(|(known, _)| *known == name)?],
+        None if guarded && seed.is_multiple_of(5) => {
+            vec![GUARDED[usize::try_from(seed / 5).ok()? % GUARDED.len()]]
+        }
         // Every fifth plan is an aimed one.
         None if seed % 5 == 4 => vec![AIMED[rng.random_range(0..AIMED.len())]],
         // Another fifth is benign. The kinds take turns, so a short hunt draws all that it can.
@@ -89,7 +113,7 @@ pub(crate) fn draw(seed: u64, name: Option<&str>) -> Option<Plan> {
         clusters: if rng.random_range(0..4) == 0 { 2 } else { 3 },
         replicas: rng.random_range(1..3),
         neighbours: NEIGHBOURS[usize::try_from(seed / 2).ok()? % NEIGHBOURS.len()],
-        quorum: rng.random_range(0..3) > 0,
+        quorum: rng.random_range(0..3) > 0 || guarded,
         payload: Payload {
             pods: rng.random_range(1..3),
             grace_seconds: 30,
@@ -101,6 +125,10 @@ pub(crate) fn draw(seed: u64, name: Option<&str>) -> Option<Plan> {
     };
     let mut draft = Draft { plan, rng };
     kinds.iter().for_each(|(_, add)| add(&mut draft));
+    if guarded {
+        draft.plan.payload.guarded = true;
+        draft.plan.name.insert_str(0, "guarded-");
+    }
     draft.plan.faults.sort_by_key(|timed| timed.at_ms);
     Some(draft.plan)
 }

@@ -7,7 +7,7 @@ use flagship_controller::{Controller, OnShutdown, Options};
 use flagship_k8s_api::lease_name;
 use serde_json::Value;
 
-use crate::api::{Cluster, DAEMON_NAMESPACE, DEFINITIONS, Key, node_name};
+use crate::api::{Cluster, DAEMON_NAMESPACE, DEFINITIONS, Key, is_payload_pod, node_name};
 use crate::manifests::{idle_member, member};
 use crate::net::{ClusterId, NetJoiner, Network, ProcessId};
 use crate::observer::ReadinessProbe;
@@ -15,6 +15,7 @@ use crate::plan::{Plan, Which};
 use crate::process::Process;
 
 mod daemon_pods;
+mod guard;
 
 /// Where the objects of the world are.
 pub(crate) const NAMESPACE: &str = "default";
@@ -73,6 +74,9 @@ pub(crate) struct Site {
     steps: Vec<(Duration, daemon_pods::Step)>,
     /// The places of the pods that a rolling update has yet to replace.
     outdated: Vec<usize>,
+    /// How many rolling updates have begun. Each has a new image.
+    rollouts: usize,
+    is_guarded: bool,
     network: Network,
     /// How far the wall clock of new processes is ahead, in nanoseconds.
     pub(crate) wall_ahead: i64,
@@ -102,6 +106,9 @@ impl Site {
             let definition = serde_json::to_value(flagship_k8s_api::crd()).unwrap_or_default();
             server.place(&Key::new(DEFINITIONS, "", MEMBERS), definition);
             server.place(&Key::new(MEMBERS, NAMESPACE, name), member(number, plan));
+            if plan.payload.guarded {
+                guard::install(server, name);
+            }
             for neighbour in 0..plan.neighbours {
                 server.place(&Key::new(MEMBERS, NAMESPACE, &format!("neighbour-{neighbour}")), idle_member());
             }
@@ -114,6 +121,8 @@ impl Site {
             replicas,
             steps: Vec::new(),
             outdated: Vec::new(),
+            rollouts: 0,
+            is_guarded: plan.payload.guarded,
             network,
             wall_ahead: 0,
             starts_older: false,
@@ -132,7 +141,11 @@ impl Site {
 
     /// Whether a key is of what the daemon writes for itself.
     pub(crate) fn is_daemons_own(&self, key: &Key) -> bool {
-        key.resource == MEMBERS || key.resource == LEASES || key.resource.starts_with("events")
+        key.resource == MEMBERS
+            || key.resource == LEASES
+            || key.resource.starts_with("events")
+            || key.namespace == DAEMON_NAMESPACE
+            || (key.resource == "pods" && !is_payload_pod(key))
     }
 
     /// Starts the replica at a place, unless it runs. A new pod has a new name, a container that starts again keeps it.
@@ -155,7 +168,14 @@ impl Site {
             node: Some(node_name(replica.node)),
             on_shutdown: OnShutdown::Hold,
         };
-        let joiner = NetJoiner { cluster: self.number, process: replica.id, network: self.network.clone() };
+        let pod_network = self.cluster.with(|_, nodes| nodes.network.clone());
+        let joiner = NetJoiner {
+            cluster: self.number,
+            process: replica.id,
+            network: self.network.clone(),
+            pod_network,
+            place,
+        };
         let (cluster, process, is_older) = (self.cluster.clone(), replica.id, self.starts_older);
         replica.probe = Arc::default();
         let probe = Arc::clone(&replica.probe);
@@ -164,6 +184,10 @@ impl Site {
             let controller = Controller::new(client, options, Arc::new(joiner), probe);
             if is_older { controller.without_process_lease() } else { controller }.run(end).await;
         }));
+        if self.is_guarded && new_pod {
+            self.withdraw_pod(place);
+            self.publish_pod(place);
+        }
     }
 
     /// SIGKILL.
@@ -173,6 +197,9 @@ impl Site {
             crate::virt::stand_at(now);
             drop(process);
             self.network.died(replica.id, false);
+            if replica.is_deleted {
+                self.withdraw_pod(place);
+            }
         }
     }
 

@@ -33,8 +33,7 @@ pub fn run(run: &Run, mut plan: impl Read) -> Result<String, String> {
 pub fn show(run: &Run, name: Option<&str>, given: Option<&str>) -> Result<(Vec<String>, bool), String> {
     let plan = match given {
         Some(text) => serde_json::from_str(text).map_err(|error| format!("this is no plan: {error}"))?,
-        None => plans::draw(run.seed, name)
-            .ok_or_else(|| format!("there is no such plan; there are {}", plans::names().join(", ")))?,
+        None => plans::draw(run.seed, name).ok_or_else(plans::unknown)?,
     };
     let outcome = world::run(run.seed, &plan, run.seconds, true);
     let mut lines = plan.tell();

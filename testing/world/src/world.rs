@@ -198,6 +198,12 @@ fn line(resource: &str, before: Option<&Value>, after: Option<&Value>) -> Option
                 (Some(before), Some(after)) if phase(before) != phase(after) => {
                     Some(format!("{resource} {name} is {}", phase(after)))
                 }
+                (Some(before), Some(after)) if exit_code(before) != exit_code(after) => {
+                    Some(match exit_code(after) {
+                        Some(code) => format!("{resource} {name} exits with {code}"),
+                        None => format!("{resource} {name} restarts"),
+                    })
+                }
                 _ => None,
             }
         }
@@ -209,6 +215,10 @@ fn line(resource: &str, before: Option<&Value>, after: Option<&Value>) -> Option
         }
         _ => None,
     }
+}
+
+fn exit_code(pod: &Value) -> Option<u64> {
+    pod["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"].as_u64()
 }
 
 #[cfg(test)]

@@ -45,3 +45,8 @@ fn a_new_workload_that_never_starts() {
 fn a_pvc_that_waits_for_its_cron_job() {
     does_no_harm("waiting-claim", 1, 700, "Rollout at Leader");
 }
+
+#[test]
+fn guarded_pods_under_a_series_of_disturbances() {
+    does_no_harm("guarded-benign", 1, 80, "flagship-guard-trial-");
+}

@@ -132,7 +132,8 @@ fn note(cluster: &Cluster, process: ProcessId, request: &Request) {
     let Some(target) = Target::of(&request.path).filter(|_| request.writes() && !request.is_dry()) else {
         return;
     };
-    let named = request.body["metadata"]["name"].as_str().unwrap_or(&target.name);
+    let metadata = &request.body["metadata"];
+    let named = metadata["name"].as_str().or(metadata["generateName"].as_str()).unwrap_or(&target.name);
     let key = Key::new(&super::kinds::resource(&target.plural, &target.group), &target.namespace, named);
     let (method, body) = (request.method.clone(), request.body.clone());
     state.sent.push(Sent { at: virt::now(), by: process, method, key, body });

@@ -60,7 +60,10 @@ pub(super) fn reconcile(server: &mut Server, node: usize, silent_for: Duration, 
     if was_reachable && !is_reachable {
         for pod in pods_on(server, &key.name) {
             server.change(&pod, MANAGER, "status", |pod| {
-                pod["status"]["conditions"] = super::nodes::pod_conditions(false);
+                let mut conditions = super::nodes::pod_conditions(false);
+                let before = pod["status"]["conditions"].as_array().into_iter().flatten();
+                conditions.extend(before.filter(|one| one["type"] == "ContainersReady").cloned());
+                pod["status"]["conditions"] = json!(conditions);
             });
         }
     }

@@ -198,7 +198,7 @@ fn condition(before: &Value, kind: &str, (status, reason): (&str, &str)) -> Valu
     json!({"type": kind, "status": status, "reason": reason, "lastUpdateTime": now, "lastTransitionTime": since})
 }
 
-/// A StatefulSet creates its pods in order, and replaces one only when it is gone. Its template is never edited here.
+/// A StatefulSet creates its pods in order, and replaces one only when it is gone. It updates them from the last.
 fn run_in_order(server: &mut Server, key: &Key, set: &Value) {
     for ordinal in 0..count(&set["spec"]["replicas"], 1) {
         let pod = Key::new("pods", &key.namespace, &format!("{}-{ordinal}", key.name));
@@ -211,7 +211,12 @@ fn run_in_order(server: &mut Server, key: &Key, set: &Value) {
     }
     let pods = owned(server, set, "pods", &key.namespace);
     let (all, ready) = (pods.len() as u64, pods.iter().filter(|(_, pod)| is_ready(pod)).count() as u64);
-    let mut status = Pods { all, updated: all, ready }.status(set);
+    let containers = &set["spec"]["template"]["spec"]["containers"];
+    let outdated: Vec<_> = pods.iter().filter(|(_, pod)| pod["spec"]["containers"] != *containers).collect();
+    if let Some((pod, _)) = outdated.last().filter(|_| ready == all) {
+        deletion::delete(server, pod, None, false);
+    }
+    let mut status = Pods { all, updated: all - outdated.len() as u64, ready }.status(set);
     status["currentReplicas"] = json!(all);
     status["currentRevision"] = json!(revision(key, set));
     status["updateRevision"] = status["currentRevision"].clone();

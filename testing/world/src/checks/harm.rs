@@ -38,7 +38,7 @@ impl NoHarm {
         Self { is_benign: plan.is_benign(), allows_second_copy: !plan.quorum && partitions, home: None }
     }
 
-    /// Reports a payload that starts in another cluster.
+    /// Reports a payload that starts in another cluster, or that a guard stops.
     pub(super) fn observe(&mut self, world: &World) -> Option<String> {
         if !self.is_benign || world.now < SETTLED {
             return None;
@@ -47,6 +47,9 @@ impl NoHarm {
             self.home = world.sites.iter().position(|site| serves(site, WEB, world.now));
             return None;
         };
+        if let Some(pod) = world.sites[home].cluster.with(|_, nodes| nodes.stopped_by_guard.clone()) {
+            return Some(format!("a benign disturbance makes the guard stop {pod}"));
+        }
         let runs = |site: &&Site| site.number != home && site.cluster.with(|_, nodes| nodes.running()) > 0;
         let other = world.sites.iter().find(runs).filter(|_| !self.allows_second_copy)?;
         Some(format!(

@@ -1,12 +1,14 @@
 //! The port of the controller that joins members to their fleets, over the simulated network.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use flagship_controller::{JoinError, Joined, Joiner, MemberStart, Probe, Waiting};
+use flagship_controller::{GuardSocket, JoinError, Joined, Joiner, MemberStart, Probe, Waiting};
 use flagship_node::{Proof, Statement};
 use tokio::sync::mpsc;
 
-use super::{ClusterId, End, Listening, NetLinks, Network, ProcessId, Pulse};
+use super::{ClusterId, End, Listening, NetLinks, Network, PodNetwork, ProcessId, Pulse};
 use crate::bugs;
 
 /// Events that wait for a node: more than come in a minute.
@@ -17,6 +19,9 @@ pub(crate) struct NetJoiner {
     pub(crate) cluster: ClusterId,
     pub(crate) process: ProcessId,
     pub(crate) network: Network,
+    pub(crate) pod_network: PodNetwork,
+    /// The place of its replica.
+    pub(crate) place: usize,
 }
 
 impl NetJoiner {
@@ -70,5 +75,9 @@ impl Joiner for NetJoiner {
 
     async fn probe(&self, _: Probe) -> Result<(), JoinError> {
         Ok(())
+    }
+
+    async fn bind_guard(&self, _: SocketAddr) -> io::Result<Box<dyn GuardSocket>> {
+        Ok(self.pod_network.bind(self.place))
     }
 }

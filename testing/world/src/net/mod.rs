@@ -3,6 +3,7 @@
 //! What is sent arrives in order. While packets do not get through it is held, and arrives when they do again; a stream
 //! whose data is not acknowledged for [`USER_TIMEOUT`] is lost at both ends.
 
+mod datagrams;
 mod joiner;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,6 +16,7 @@ use flagship_node::{
 use flagship_types::{CloseCode, PeerAddress, Verified};
 use tokio::sync::mpsc;
 
+pub(crate) use datagrams::{Datagrams, GUARD_SERVICE_IP, PodNetwork, REQUEST_LIFETIME};
 pub(crate) use joiner::NetJoiner;
 
 use crate::virt;

@@ -25,6 +25,7 @@ pub(super) enum Step {
 impl Site {
     /// Starts a rolling update with `maxSurge: 1` and `maxUnavailable: 0`.
     pub(crate) fn roll_out(&mut self, now: Duration) {
+        self.rollouts += 1;
         self.outdated = self.places(Which::All);
         if crate::virt::random().is_multiple_of(2) {
             self.outdated.reverse();

@@ -1,5 +1,6 @@
 //! Scripted tests for races that a plan cannot aim at, because each step waits for what the daemons did last.
 
+mod guard;
 mod invalid_spec;
 mod process_lease;
 mod stop_backlog;
@@ -54,8 +55,19 @@ impl Scenario {
         quorum: bool,
         spec: Value,
     ) -> Self {
-        virt::enter(seed);
         let payload = Payload { pods, grace_seconds: 30, ends_in_ms: 500, ..Payload::default() };
+        Self::with_payload(payload, neighbours, seed, clusters, quorum, spec)
+    }
+
+    fn with_payload(
+        payload: Payload,
+        neighbours: usize,
+        seed: u64,
+        clusters: usize,
+        quorum: bool,
+        spec: Value,
+    ) -> Self {
+        virt::enter(seed);
         let (name, spec) = ("scenario".to_owned(), Some(spec));
         let plan =
             Plan { name, clusters, replicas: 2, neighbours, quorum, payload, spec, faults: Vec::new() };
