@@ -1381,6 +1381,13 @@ spec:
                     - label
                     - owners
                     type: object
+                  permitSeconds:
+                    default: 0
+                    description: |-
+                      The longest permit that a pod may hold. After the timings are shortened, it keeps its value until the
+                      older permits have ended.
+                    format: int64
+                    type: integer
                   pods:
                     default: 0
                     description: How many unfinished pods the payload has in this cluster.

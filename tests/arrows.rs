@@ -40,6 +40,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "flagship-transport",
             "flagship-pki",
             "flagship-payload",
+            "flagship-guard",
         ],
     ),
     ("flagship-bench", &["flagship-wire", "flagship-membership"]),

@@ -10,6 +10,7 @@ mod data;
 mod edits;
 mod exports;
 mod fitness;
+mod guard;
 mod kept;
 mod kills;
 mod operators;
@@ -48,6 +49,8 @@ const APPLYING: &[Case] = cases![
     others::a_job_runs_once,
     others::fields_of_others_are_theirs,
     others::what_comes_along_is_no_reason_to_refuse,
+    guard::is_added_counted_and_removed,
+    guard::the_policy_guards_an_operators_pod_like_a_template,
 ];
 
 const DELETING: &[Case] = cases![

@@ -24,6 +24,10 @@ pub struct GuardStatus {
     /// How many of them stop themselves when the leader lease runs out.
     #[serde(default)]
     pub guarded_pods: i64,
+    /// The longest permit that a pod may hold. After the timings are shortened, it keeps its value until the
+    /// older permits have ended.
+    #[serde(default)]
+    pub permit_seconds: i64,
     /// Hashes of the trial pods that have reached the daemon.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verified: Vec<String>,

@@ -296,7 +296,8 @@ impl<'a> Installer<'a> {
         // The Deployment comes last, so that a later run can tell from it that the rest is there.
         let mut manifests = self.manifests(address, peers);
         manifests.retain(|manifest| {
-            !["Namespace", "Service"].contains(&manifest["kind"].as_str().unwrap_or_default())
+            render::is_guard(manifest)
+                || !["Namespace", "Service"].contains(&manifest["kind"].as_str().unwrap_or_default())
         });
         manifests.sort_by_key(|manifest| manifest["kind"] == "Deployment");
         for manifest in &manifests {

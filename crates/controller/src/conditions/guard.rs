@@ -79,8 +79,8 @@ pub(crate) fn removal(report: &GuardReport) -> String {
         format!(", and it is still in {}", names(workloads))
     };
     format!(
-        "the guard is being removed, but {}{workloads}. Wait for the rollout and for running Jobs, and restart any pod that \
-         is not replaced automatically",
+        "the guard is being removed, but {}{workloads}. Wait for the rollout and for running Jobs. Restart any pod that \
+         is not replaced automatically, and delete any workload that is no longer in the payload",
         count(&report.status)
     )
 }

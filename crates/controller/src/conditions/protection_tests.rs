@@ -270,3 +270,24 @@ fn a_replica_that_dies_with_the_only_api_server_is_said() {
     scene.beside_only_api = Some("n1".into());
     is_not(&scene, "ApiServerOnThisNode", "shares node n1");
 }
+
+#[test]
+fn the_guard_protects_only_while_every_pod_has_it() {
+    let mut snapshot = snapshot();
+    (snapshot.config.mode, snapshot.members[0].guarded) = (Mode::Quorum, true);
+    let mut scene = Scene::new(snapshot, running());
+    scene.settings.guard = true;
+    let report = scene.progress.guard.insert(Default::default());
+    (report.status.pods, report.status.guarded_pods, report.census) = (2, 2, Some(Default::default()));
+    scene.progress.stops = Stops::Refused("the webhook is down".into());
+    let (protected, reason, message) = scene.says(ConditionType::SplitBrainProtected);
+    assert_eq!((protected, reason.as_str()), (Some(true), "Guarded"));
+    assert!(message.starts_with("2 of 2 pods are guarded"), "{message}");
+
+    let report = scene.progress.guard.as_mut().unwrap();
+    report.status.pods = 3;
+    report.census.as_mut().unwrap().unguarded_pods.push("Pod default/old".into());
+    is_not(&scene, "CannotStop", "the webhook is down");
+    let expected = (Some(false), "UnguardedPods".into(), "2 of 3 pods are guarded: Pod default/old".into());
+    assert_eq!(scene.says(ConditionType::Guarded), expected);
+}

@@ -21,7 +21,7 @@ const MIN_SILENCE: Duration = Duration::from_secs(15);
 pub(crate) const AVOID_NODE: Duration = Duration::from_secs(60);
 
 /// After this time a pod with such a permit is dead, even if its clock is 5 % slow.
-fn with_margin(permit: Duration) -> Duration {
+pub(crate) fn with_margin(permit: Duration) -> Duration {
     permit + permit / 20 + EXIT_MARGIN
 }
 
@@ -85,6 +85,7 @@ impl Ledger {
         });
         if entry.pod.report != pod.report {
             entry.reported = Some(now);
+            self.lost_nodes.retain(|node, _| !(pod.is_reported && pod.node.as_ref() == Some(node)));
         }
         entry.terminating_since = entry.terminating_since.or(pod.terminating.map(|_| now));
         (entry.pod, entry.is_deleted) = (pod, is_deleted);
@@ -107,6 +108,10 @@ impl Ledger {
         let entry = self.entries.get_mut(uid)?;
         entry.heard = Some(now);
         if self.is_closed || entry.is_deleted || entry.pod.is_revoked || entry.pod.has_ended {
+            return None;
+        }
+        // A working kubelet would have killed it by now.
+        if entry.is_overdue(Instant::ZERO, now) {
             return None;
         }
         let lease = lease().filter(|lease| lease.until > now)?;
@@ -141,6 +146,11 @@ impl Ledger {
             .map(|entry| &entry.pod)
     }
 
+    /// How long a pod may still run that was force-deleted before this process joined, and so is unknown to it.
+    pub(crate) fn inherited_for(&self, permit: Duration, joined: Instant, now: Instant) -> Duration {
+        self.inherited_until.unwrap_or(joined + with_margin(permit)).since(now)
+    }
+
     pub(crate) fn expire(&mut self, now: Instant) {
         self.entries.retain(|_, entry| !entry.is_deleted || entry.is_permitted(self.inherited_until, now));
         self.lost_nodes.retain(|_, since| now.since(*since) < AVOID_NODE);
@@ -166,7 +176,8 @@ impl Ledger {
             };
             let is_dead =
                 is_early || self.inherited_until.is_some_and(|until| now >= until.max(entry.dead_at));
-            if !is_dead || !entry.pod.is_covered {
+            // Without a grace period, only a finalizer keeps it.
+            if !is_dead || !entry.pod.is_covered || entry.pod.terminating == Some(0) {
                 return None;
             }
             if entry.pod.is_revoked {
@@ -179,7 +190,16 @@ impl Ledger {
         let due: Vec<_> =
             self.existing().filter_map(|entry| Some((entry.pod.clone(), removal(entry)?))).collect();
         for (pod, _) in due.iter().filter(|(pod, removal)| *removal == Removal::Delete && pod.is_running) {
-            self.lost_nodes.extend(pod.node.clone().map(|node| (node, now)));
+            // A pod that fails to terminate says nothing about its node.
+            let is_stuck = self.entries.get(&pod.uid).is_some_and(|entry| entry.is_overdue(watching, now));
+            let has_reported = |other: &Entry| {
+                other.pod.node == pod.node
+                    && other.pod.is_reported
+                    && other.reported.is_some_and(|at| now.since(at) < MIN_SILENCE)
+            };
+            if !is_stuck && !self.entries.values().any(has_reported) {
+                self.lost_nodes.extend(pod.node.clone().map(|node| (node, now)));
+            }
         }
         due
     }
@@ -190,6 +210,19 @@ impl Entry {
         !self.pod.has_ended
             && self.pod.node.is_some()
             && now < self.dead_at.max(inherited_until.unwrap_or_default())
+    }
+
+    /// Whether it is being deleted, and its grace period is long over.
+    fn is_overdue(&self, watching: Instant, now: Instant) -> bool {
+        let pod = &self.pod;
+        self.terminating_since.zip(pod.terminating).is_some_and(|(since, grace)| {
+            let patience = if pod.is_reported {
+                Duration::from_secs(grace).saturating_add(MIN_SILENCE)
+            } else {
+                REPORT_DELAY
+            };
+            now.since(since.max(watching)) >= patience
+        })
     }
 
     /// Whether a working kubelet would have reported something by now. Silence alone is ordinary: a pod may be pulling an
@@ -203,16 +236,9 @@ impl Entry {
             let silence = if may_be_waiting { silence.max(START_TIMEOUT + MIN_SILENCE) } else { silence };
             // A Job may have completed while its kubelet was restarting, and must not run again for that.
             let may_have_completed = pod.may_complete && pod.terminating.is_none() && !pod.is_on_unready_node;
-            return quiet_for >= silence && !may_have_completed;
+            return (quiet_for >= silence && !may_have_completed) || self.is_overdue(watching, now);
         }
-        let is_overdue = self.terminating_since.zip(pod.terminating).is_some_and(|(since, grace)| {
-            let patience = if pod.is_reported {
-                Duration::from_secs(grace).saturating_add(MIN_SILENCE)
-            } else {
-                REPORT_DELAY
-            };
-            now.since(since.max(watching)) >= patience
-        });
+        let is_overdue = self.is_overdue(watching, now);
         quiet_for >= REPORT_DELAY
             && (is_overdue || (is_node_lost && (!pod.is_pinned || pod.terminating.is_some())))
     }

@@ -1,7 +1,8 @@
 //! What the API server is told to refuse, as objects. Pure.
 
 use flagship_k8s_api::{
-    APPLIED_ANNOTATION, FENCING_MARK, MULTICLUSTER_LABEL, TERM_ANNOTATION, lease_name, owner_label,
+    APPLIED_ANNOTATION, FENCING_MARK, GUARD_LABEL, MULTICLUSTER_LABEL, TERM_ANNOTATION, lease_name,
+    owner_label,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};
@@ -51,7 +52,7 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
         "has(object.metadata.annotations) && '{TERM_ANNOTATION}' in object.metadata.annotations \
          ? int(object.metadata.annotations['{TERM_ANNOTATION}']) : 0"
     );
-    // A stop patches the volumes that it protects, and leaves what was applied to them as it is.
+    // A stop patches the volumes that it protects, and the guard its pods. Both leave what was applied as it is.
     let applied = |object: &str| {
         format!(
             "(has({object}.metadata.annotations) && '{APPLIED_ANNOTATION}' in {object}.metadata.annotations \
@@ -59,7 +60,8 @@ pub(crate) fn policy(identity: &Identity, daemon: &str, definition: Option<&Owne
         )
     };
     let protects = format!(
-        "request.operation == 'UPDATE' && request.resource.resource in ['persistentvolumeclaims', 'persistentvolumes'] \
+        "request.operation == 'UPDATE' && (request.resource.resource in ['persistentvolumeclaims', 'persistentvolumes'] \
+         || (request.resource.resource == 'pods' && '{GUARD_LABEL}' in object.metadata.labels)) \
          && {} == {}",
         applied("object"),
         applied("oldObject")

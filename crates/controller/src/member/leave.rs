@@ -1,7 +1,7 @@
 //! A MultiCluster is being deleted: whether its payload goes first or may stay behind (`spec.apply.deletionPolicy`),
 //! and letting the object go.
 
-use flagship_k8s_api::{DeletionPolicy, MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{DeletionPolicy, MultiCluster, MultiClusterStatus, Settings};
 use flagship_node::{Directive, MemberSnapshot, Snapshot, State};
 use flagship_payload::Inventory;
 use flagship_types::{MemberName, Role};
@@ -13,6 +13,7 @@ use crate::api::happenings::Happening;
 use crate::api::lists::{names, objects};
 use crate::api::request::CallError;
 use crate::conditions::view::Stall;
+use crate::daemon::tasks::amend;
 use crate::member::ending_namespace::leave_out;
 use crate::member::ends::End;
 use crate::member::node_config::known_members;
@@ -35,7 +36,7 @@ const UNDER_WAY: &str = "deletion of this MultiCluster is on hold: spec.apply.de
 
 /// Why a guarded payload cannot stay behind.
 const GUARDED: &str = "deletion of this MultiCluster is on hold: spec.apply.deletionPolicy is Orphan, but guarded pods \
-    would stop without it. The daemon removes the guard first: see the Guarded condition";
+    would stop without it. The daemon removes the guard first, unless spec.suspend is set: see the Guarded condition";
 
 /// What follows from the deletion of the object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,14 +50,17 @@ pub(crate) enum Removal {
 }
 
 impl Removal {
-    /// Turns the guard off before the payload is orphaned, and holds that back until no pod needs permits.
-    pub(crate) fn without_guard(self, member: &mut Member) -> Self {
+    /// Turns the guard off before the payload is orphaned, and holds that back until no pod needs permits. `newest` are the
+    /// valid settings of the object: resuming it, or correcting its payload, may be what the rollout waits for.
+    pub(crate) fn without_guard(self, member: &mut Member, newest: Option<Settings>) -> Self {
         if self != Self::Orphan || member.progress.borrow().guard.is_none() {
             return self;
         }
-        if std::mem::take(&mut member.settings.guard) {
-            member.target.send_modify(|target| target.settings.guard = false);
+        member.settings.guard = false;
+        if let Some(Settings { suspend, sources, apply, .. }) = newest {
+            member.settings = Settings { suspend, sources, apply, ..member.settings.clone() };
         }
+        amend(&member.target, |target| target.settings = member.settings.clone());
         Self::Blocked(GUARDED.into())
     }
 }

@@ -310,7 +310,8 @@ impl Session {
         let policy = if self.is_left_to_namespace(noted) { DeletionPolicy::Delete } else { policy };
         let (snapshot, here) = (member.node.snapshot(), self.history.kept.inventory.len());
         let removal = self.removal_for_move(&snapshot).unwrap_or_else(|| removal(policy, &snapshot, here));
-        match removal.without_guard(member) {
+        let newest = self.context.settings(&self.object.borrow()).ok();
+        match removal.without_guard(member, newest) {
             Removal::Depart => {
                 self.stall = self.stall.take().filter(|stall| stall.reason != CANNOT_ORPHAN);
                 self.depart(Why::Removal, ResignReason::Removal, member, noted).await;

@@ -72,6 +72,10 @@ impl Steps {
             return Next::Rest(Duration::MAX);
         }
         let pods = self.pods_grace(term, reason);
+        if reason.is_handover() {
+            // The release has to wait for them, and until the deletion begins the payload still serves.
+            overtaken.run_until_cancelled(self.await_inherited_permits()).await;
+        }
         let may_stop = tokio::select! {
             biased;
             // Another stop came, and that one may have to hurry.

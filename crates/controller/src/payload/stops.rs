@@ -23,6 +23,7 @@ use crate::daemon::stop_backlog::{Counted, StopBacklog};
 use crate::daemon::stop_schedule::{AGAIN, Enrolled, Passed};
 use crate::daemon::tasks::amend;
 use crate::daemon::webhooks::{Called, Webhook};
+use crate::payload::guard::state::current_permit;
 use crate::payload::progress::{Progress, Stops};
 use crate::replica::lease::ReplicaLeaseWatch;
 
@@ -160,22 +161,32 @@ pub(crate) fn remembered(status: &MultiClusterStatus) -> Stops {
     }
 }
 
-/// Has the voters wait longer while this daemon has more to stop than fits into the stop grace (E136).
+/// Has the voters wait longer while this daemon has more to stop than fits into the stop grace (E136), or pods
+/// hold permits from longer timings (E147).
 pub(crate) async fn announce_backlog(
     stops: Arc<StopBacklog>,
     node: NodeHandle,
     progress: watch::Sender<Progress>,
     mut ticks: Interval,
 ) {
+    let (mut changed, mut announced) = (node.changed(), Duration::ZERO);
     loop {
-        ticks.tick().await;
+        let is_guarded = progress.borrow().guard.is_some();
+        tokio::select! {
+            _ = ticks.tick() => {}
+            Ok(()) = changed.changed(), if is_guarded => {}
+        }
         let (snapshot, has_payload) = (node.snapshot(), !progress.borrow().inventory.is_empty());
         let backlog = match snapshot.quorum && has_payload {
             true => stops.beyond(snapshot.config.stop_grace),
             false => Duration::ZERO,
         };
+        let longest = progress.borrow().guard.as_ref().map(|report| report.longest_permit(&snapshot.config));
+        let added = longest.unwrap_or_default().saturating_sub(current_permit(&snapshot.config)).max(backlog);
+        if std::mem::replace(&mut announced, added) != added {
+            node.tell(Command::Election(ElectionInput::StopBacklog(added))).await;
+        }
         if progress.borrow().stop_backlog != backlog {
-            node.tell(Command::Election(ElectionInput::StopBacklog(backlog))).await;
             amend(&progress, |progress| progress.stop_backlog = backlog);
         }
     }

@@ -127,6 +127,9 @@ impl Steps {
         let mut look_at = Some(began);
         // What changed since the last look; `None`: there was none.
         let mut news: Option<BTreeSet<ObjectId>> = None;
+        // The plan repeats the guard that such an object had. Its replacement gets the one that is wanted now.
+        let needs_new_plan =
+            |id: &ObjectId| id.has_fixed_guard() && plan.guards(id) != run.target.settings.guard;
         loop {
             let blind = upkeep.drift.is_blind() || upkeep.sources.is_blind();
             let resync = again.or_else(|| blind.then_some(began + RESYNC));
@@ -171,6 +174,7 @@ impl Steps {
                         look_at = look_at.or_else(|| Some(Instant::now() + GATHER));
                     }
                     Sight::Drifted(ids) => ids.into_iter().for_each(|id| upkeep.changed(id)),
+                    Sight::Lost(ids) if ids.iter().any(needs_new_plan) => return,
                     Sight::Lost(ids) => ids.into_iter().for_each(|id| upkeep.lost(id)),
                 },
             }

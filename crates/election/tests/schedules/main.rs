@@ -7,6 +7,7 @@ mod electors;
 mod faults;
 mod fences;
 mod fleet;
+mod guard;
 mod minority;
 mod operator;
 mod preflight;

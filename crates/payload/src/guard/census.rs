@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::{GUARD_EXEMPT_ANNOTATION, MULTICLUSTER_LABEL};
+use flagship_k8s_api::{APPLIED_ANNOTATION, GUARD_EXEMPT_ANNOTATION, MULTICLUSTER_LABEL};
 use kube::core::ObjectMeta;
 use serde_json::Value;
 
@@ -13,10 +13,11 @@ use crate::inventory::entries::Inventory;
 use crate::model::error::ApiError;
 use crate::model::guard::{GuardConfig, applications, is_wrapped, obstacles};
 use crate::model::json::{condition, is_finished, text};
-use crate::model::object::{ObjectId, label};
+use crate::model::object::{ObjectId, annotation, label, metadata_of};
 use crate::model::owner::Owner;
 use crate::model::pod_template::{pod_template, template_path};
 use crate::plan::object::PlannedObject;
+use crate::plan::retention::retention;
 
 /// An object of the payload that exists.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -25,8 +26,10 @@ pub struct LiveGuard {
     pub config: Option<GuardConfig>,
     /// It will start no more pods.
     pub is_finished: bool,
-    /// It does not carry the payload's label.
+    /// It is not known to carry the payload's label.
     pub is_foreign: bool,
+    /// A move leaves it running.
+    pub is_kept: bool,
 }
 
 impl LiveGuard {
@@ -36,6 +39,7 @@ impl LiveGuard {
             config: pod_template(id, live).and_then(GuardConfig::of),
             is_finished: is_finished(live) || (id.is("batch", "Job") && job_ended()),
             is_foreign: live["metadata"]["labels"][MULTICLUSTER_LABEL] != owner.label(),
+            is_kept: retention(&id.group_kind(), &metadata_of(live)).is_some(),
         }
     }
 }
@@ -56,14 +60,30 @@ pub struct Census {
 }
 
 impl Cluster {
-    /// Reads these objects. Those that do not exist are left out.
+    /// Reads these objects. Those that do not exist, or are about to be recreated, are left out.
     pub async fn live_guards(
         &self,
         owner: &Owner,
         objects: Vec<&PlannedObject>,
     ) -> Result<BTreeMap<ObjectId, LiveGuard>, ApiError> {
         let reads = objects.into_iter().map(|object| async move {
-            let live = self.read(object).await?.and_then(|live| serde_json::to_value(live).ok());
+            let live = match self.read(object).await {
+                // A broken conversion webhook must not hold up the workload that would repair it.
+                Err(_) if object.id.is_custom_resource() => {
+                    return Ok(Some((
+                        object.id.clone(),
+                        LiveGuard { is_foreign: true, ..LiveGuard::default() },
+                    )));
+                }
+                live => live?,
+            };
+            let stays = |live: &ObjectMeta| {
+                let is_edited = annotation(live, APPLIED_ANNOTATION) != Some(object.hash());
+                live.deletion_timestamp.is_none()
+                    && !(is_edited && object.id.has_fixed_guard() && object.may_be_recreated())
+            };
+            let live =
+                live.filter(|live| stays(&live.metadata)).and_then(|live| serde_json::to_value(live).ok());
             Ok(live.map(|live| (object.id.clone(), LiveGuard::of(&object.id, &live, owner))))
         });
         concurrently(reads.collect()).await.into_iter().filter_map(Result::transpose).collect()
@@ -129,7 +149,7 @@ fn owners(object: &ObjectMeta) -> impl Iterator<Item = &str> {
 impl Census {
     fn add_workload(&mut self, id: &ObjectId, live: &Value, owner: &Owner) {
         match LiveGuard::of(id, live, owner) {
-            LiveGuard { is_finished: true, .. } => {}
+            LiveGuard { is_finished: true, .. } | LiveGuard { is_kept: true, .. } => {}
             LiveGuard { config: Some(_), .. } => self.guarded_workloads.push(id.clone()),
             _ if pod_template(id, live).is_none_or(|template| applications(template).next().is_none()) => {}
             _ if id.has_fixed_guard() => self.gaps.push(format!(

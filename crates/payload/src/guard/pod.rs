@@ -9,7 +9,7 @@ use crate::preflight::stranded::has_lost_its_node;
 
 /// Annotation on a pod that gets no more permits, from any replica of the daemon.
 pub(super) const REVOKED: &str = "kube-vip.io/guard-revoked";
-/// Annotation on a pod: the comma-separated lost nodes that its affinity excludes.
+/// Annotation on a pod that has passed the gate: the comma-separated lost nodes that its affinity excludes.
 pub(super) const AVOIDS: &str = "kube-vip.io/guard-avoids";
 
 /// A pod with the guard's label.
@@ -37,7 +37,7 @@ pub struct GuardedPod {
     pub may_complete: bool,
     /// The node controller has marked it as not ready.
     pub is_on_unready_node: bool,
-    /// It belongs to a DaemonSet, so a replacement would get the same node.
+    /// It never had the gate, as in a DaemonSet, so a replacement would get the same node.
     pub is_pinned: bool,
     /// It gets no more permits.
     pub is_revoked: bool,
@@ -77,7 +77,7 @@ impl GuardedPod {
             has_ended: is_finished(pod) && !is_running,
             may_complete: matches!(text(&spec["restartPolicy"]), "Never" | "OnFailure"),
             is_on_unready_node: has_lost_its_node(pod),
-            is_pinned: items(&metadata["ownerReferences"]).any(|owner| owner["kind"] == "DaemonSet"),
+            is_pinned: metadata["annotations"][AVOIDS].is_null(),
             is_revoked: metadata["annotations"][REVOKED] == metadata["uid"],
             terminating: metadata["deletionTimestamp"]
                 .is_string()

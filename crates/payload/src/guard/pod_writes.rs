@@ -30,6 +30,7 @@ impl GuardedPod {
             items(&spec["schedulingGates"]).filter(|gate| gate["name"] != GUARD_LABEL).collect();
         let mut patch =
             json!({"metadata": {"resourceVersion": self.version}, "spec": {"schedulingGates": gates}});
+        patch["metadata"]["annotations"] = json!({AVOIDS: lost_nodes.join(",")});
         if lost_nodes.is_empty() {
             return patch;
         }
@@ -47,7 +48,6 @@ impl GuardedPod {
             terms.push(narrowed(&Value::Null));
         }
         patch["spec"]["affinity"] = json!({"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}}});
-        patch["metadata"]["annotations"] = json!({AVOIDS: lost_nodes.join(",")});
         patch
     }
 }

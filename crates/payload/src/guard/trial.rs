@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use flagship_k8s_api::{GUARD_NAME, MULTICLUSTER_LABEL};
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
+use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::client::cluster::Cluster;
+use crate::guard::pod::AVOIDS;
 use crate::model::error::{ApiError, permitted};
 use crate::model::guard::{GuardConfig, restricts_egress};
 use crate::model::json::{hex_hash, items, text};
@@ -154,6 +155,9 @@ impl Cluster {
                 self.for_each_in("networking.k8s.io", "NetworkPolicy", &trial.namespace, visit).await?;
             }
         }
+        // Only pods that the daemon sees get permits.
+        let (api, one) = (self.pods(&trial.namespace), ListParams::default().limit(1));
+        self.ask(Verb::List, "pods", || api.list_metadata(&one)).await?;
         let account = self.trial_account(trial).await?;
         // The pod bypasses the scheduler, because the anti-affinity of the workload's pods would repel its labels.
         let mut nodes = permitted(self.ready_nodes().await)?.unwrap_or_default();
@@ -164,6 +168,10 @@ impl Cluster {
                 pod["spec"]["nodeName"] = node["metadata"]["name"].clone();
             }
             let name = self.create_trial_pod(trial, pod).await?;
+            // The workload's pods start only if the daemon may remove their gate.
+            let params = PatchParams::default();
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {AVOIDS: ""}}}));
+            self.ask(Verb::Apply, "a trial pod", || api.patch(&name, &params, &patch)).await?;
             self.await_trial_pod(&ObjectId::new("", "Pod", &trial.namespace, &name)).await?;
         }
         Ok(())

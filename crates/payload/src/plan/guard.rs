@@ -60,6 +60,14 @@ impl Plan {
         self.objects.iter().filter(|object| object.template_to_guard().is_some())
     }
 
+    /// Whether this object is planned with a guard.
+    pub fn guards(&self, id: &ObjectId) -> bool {
+        let object = self.objects.iter().find(|object| object.id == *id);
+        object
+            .and_then(PlannedObject::template_to_guard)
+            .is_some_and(|template| GuardConfig::of(&template).is_some())
+    }
+
     /// The custom resources whose operators may run such pods.
     pub fn resources_to_guard(&self) -> impl Iterator<Item = &PlannedObject> {
         self.objects.iter().filter(|object| object.id.is_custom_resource() && object.retention().is_none())

@@ -11,6 +11,7 @@ mod equal_rank;
 mod fencing;
 mod fitness;
 mod fleets;
+mod guard_permits;
 mod install;
 mod mistakes;
 mod orphan;

@@ -16,11 +16,14 @@ const TICK: Duration = Duration::from_secs(1);
 const WITH_OPERATORS: Duration = Duration::from_secs(10);
 /// The longest pause otherwise. A change of a workload or a guarded pod is counted at the next tick.
 const AT_REST: Duration = Duration::from_secs(120);
+/// For how many ticks the last count stands while it cannot be repeated, although the API server takes writes.
+const MAX_FAILURES: u32 = 10;
 
 /// Returns when the guard is turned off, and nothing here needs permits any more.
 pub(super) async fn until_removed(steps: &Steps, targets: &watch::Receiver<Target>) {
     let mut ticks = steps.context.ticks(TICK);
     let (mut counted, mut changed_at, mut due) = (None, Instant::now(), Instant::now());
+    let mut failures = 0;
     loop {
         ticks.tick().await;
         let (is_wanted, blocker) = (targets.borrow().settings.guard, steps.guard_blocker());
@@ -36,6 +39,8 @@ pub(super) async fn until_removed(steps: &Steps, targets: &watch::Receiver<Targe
             }
         });
         if !*steps.guard.watched.borrow() {
+            failed(steps, &mut failures, "cannot list guarded pods: see the daemon's log");
+            counted = None;
             continue;
         }
         let inventory = steps.tracker.borrow().inventory.clone();
@@ -47,9 +52,11 @@ pub(super) async fn until_removed(steps: &Steps, targets: &watch::Receiver<Targe
             continue;
         }
         let census = count(steps, &inventory, &covered).await;
-        if census.as_ref().is_err_and(ApiError::is_transient) {
+        if let Some(error) = census.as_ref().err().filter(|error| error.is_transient()) {
+            failed(steps, &mut failures, &format!("cannot count the payload's pods: {error}"));
             continue;
         }
+        failures = 0;
         let is_gone = census.as_ref().is_ok_and(|census| census.guarded_workloads.is_empty());
         if !is_wanted && !admits && is_gone && pods(steps).0 == 0 && !targets.borrow().settings.guard {
             return;
@@ -61,6 +68,13 @@ pub(super) async fn until_removed(steps: &Steps, targets: &watch::Receiver<Targe
         let is_settled = is_wanted && steps.guard_report().covers_all();
         let pause = if is_settled { longest } else { (changed_at.elapsed() / 8).min(longest) };
         (counted, due) = (state, Instant::now() + pause);
+    }
+}
+
+fn failed(steps: &Steps, failures: &mut u32, why: &str) {
+    *failures = failures.saturating_add(steps.replica_lease.held_until().is_some().into());
+    if *failures >= MAX_FAILURES {
+        steps.report_guard(|report| (report.census, report.uncounted) = (None, Some(why.into())));
     }
 }
 
@@ -79,9 +93,10 @@ async fn count(steps: &Steps, inventory: &Inventory, covered: &BTreeSet<String>)
 
 fn record(steps: &Steps, census: Result<Census, ApiError>, covered: usize) {
     steps.report_guard(|report| {
-        let operated =
-            |census: Option<&Census>| census.map(|census| census.operated.clone()).unwrap_or_default();
-        if operated(census.as_ref().ok()) != operated(report.census.as_ref()) {
+        let workloads = |census: Option<&Census>| {
+            census.map(|census| (census.operated.clone(), census.guarded_workloads.len())).unwrap_or_default()
+        };
+        if workloads(census.as_ref().ok()) != workloads(report.census.as_ref()) {
             steps.guard.replan.notify_one();
         }
         let unguarded = census.as_ref().map_or(0, |census| census.unguarded_pods.len());

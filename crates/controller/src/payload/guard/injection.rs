@@ -52,6 +52,7 @@ impl Steps {
                 .filter(|one| !(one.id.has_fixed_guard() && live.contains_key(&one.id)))
             {
                 match choose(&report, workload, guards.remove(&workload.id)) {
+                    _ if live.get(&workload.id).is_some_and(|live| live.is_kept) => {}
                     Ok(config) => drop(guards.insert(workload.id.clone(), config)),
                     Err(gap) => skipped.push(gap),
                 }
@@ -93,7 +94,7 @@ impl Steps {
         let planned = plan
             .resources_to_guard()
             .map(|one| &one.id)
-            .filter(|id| live.get(id).is_none_or(|live| !live.is_foreign));
+            .filter(|id| live.get(id).is_none_or(|live| !live.is_foreign && !live.is_kept));
         let owners = planned.chain(report.census.iter().flat_map(|census| &census.operated));
         let mut owners: BTreeSet<_> = owners
             .filter(|id| id.namespace == *namespace)

@@ -1,4 +1,4 @@
-//! A member's side of the guard (E140 to E146). The permits themselves come from `daemon/guard_issuer.rs`.
+//! A member's side of the guard (E140 to E147). The permits themselves come from `daemon/guard_issuer.rs`.
 
 mod census;
 mod endpoint;

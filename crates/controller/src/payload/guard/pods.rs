@@ -114,9 +114,21 @@ pub(super) async fn ungate(steps: &Steps) {
 }
 
 impl Steps {
+    /// Waits until the permits of the previous process have ended, unless a successor has already waited for that (E144).
+    pub(crate) async fn await_inherited_permits(&self) {
+        let snapshot = self.node.snapshot();
+        let permit = self.guard_report().longest_permit(&snapshot.config);
+        let left = self.guard.account.ledger().inherited_for(permit, self.guard.joined, boot_now());
+        let is_last_leader = snapshot.leader.as_ref().is_none_or(|leader| *leader == snapshot.member);
+        if self.progress.borrow().guard.is_some() && is_last_leader && !left.is_zero() {
+            sleep(left).await;
+        }
+    }
+
     /// Ends all permits, and waits for those of pods that vanished without a report from their kubelet (E144).
     pub(crate) async fn await_last_permit(&self) {
         self.guard.account.ledger().is_closed = true;
+        self.await_inherited_permits().await;
         loop {
             let Some(pod) = self.guard.account.ledger().still_permitted(boot_now()).map(GuardedPod::id)
             else {

@@ -2,12 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flagship_k8s_api::GuardStatus;
 use flagship_payload::{Census, GuardConfig, GuardTrial, PlannedObject};
+use flagship_types::quorum::pod_permit;
+use flagship_types::{FleetConfig, Instant};
 use tokio::sync::{Notify, watch};
 
 use crate::daemon::guard_issuer::Account;
+
+/// The length of new permits, rounded up to seconds.
+pub(crate) fn current_permit(config: &FleetConfig) -> Duration {
+    let permit = pod_permit(config.lease, config.stop_grace);
+    Duration::from_secs(permit.as_secs().saturating_add((permit.subsec_nanos() > 0).into()))
+}
 
 /// Why pods are not guarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +86,12 @@ impl GuardReport {
         Err(self.failed.get(&hash).map_or_else(Gap::pending, |why| Gap::new("TrialFailed", why)))
     }
 
+    /// The longest permit that a pod may hold, which may date from before the timings were shortened (E147).
+    pub(crate) fn longest_permit(&self, config: &FleetConfig) -> Duration {
+        let stored = Duration::from_secs(self.status.permit_seconds.try_into().unwrap_or_default());
+        stored.min(FleetConfig::LONGEST * 2).max(current_permit(config))
+    }
+
     /// Whether everything that runs here stops by itself when the lease runs out (E143).
     pub(crate) fn covers_all(&self) -> bool {
         self.skipped.is_empty()
@@ -90,6 +105,7 @@ impl GuardReport {
 
 pub(crate) struct Guard {
     pub account: Arc<Account>,
+    pub joined: Instant,
     /// Changes with every guarded pod. True while all watches are current.
     pub watched: watch::Sender<bool>,
     /// Makes the leader plan again.
@@ -102,6 +118,7 @@ impl Guard {
     pub(crate) fn new(account: Arc<Account>) -> Self {
         Self {
             account,
+            joined: flagship_node::boot_now(),
             watched: watch::Sender::new(false),
             replan: Notify::new(),
             trial_needed: Notify::new(),

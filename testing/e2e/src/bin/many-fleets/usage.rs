@@ -7,8 +7,6 @@ use anyhow::{Context, Result};
 use clusters::fleet::Member;
 use futures::future::try_join_all;
 
-/// Of the times in /proc.
-const TICKS_PER_SECOND: f64 = 100.0;
 /// Half of the pace at which the daemon writes statuses and Events.
 const MAX_QUIET_WRITES: f64 = 10.0;
 /// Lines of a breakdown.
@@ -93,10 +91,7 @@ impl Usage {
         let (mut cpu_seconds, mut resident_mib) = (0.0, 0.0_f64);
         for daemon in member.daemons() {
             let pid = daemon.pid(&member.cluster).await?;
-            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-            // After the name: the state, ten counters, and then the time in user and in kernel mode.
-            let ticks = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
-            cpu_seconds += ticks.map(str::parse::<f64>).sum::<Result<f64, _>>()? / TICKS_PER_SECOND;
+            cpu_seconds += flagship_e2e::cpu_seconds(pid)?;
             let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
             let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
             resident_mib = resident_mib.max(kib.context("no VmRSS")?.parse::<f64>()? / 1024.0);

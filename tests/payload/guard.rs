@@ -1,0 +1,137 @@
+//! The guard's changes to templates and pods, as a real API server takes them.
+
+use flagship_payload::{Census, GuardConfig, GuardedPod, Plan, Purpose};
+use flagship_types::Term;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use serde_json::{Value, json};
+
+use crate::bench::{Bench, OPTIONS, Open, until};
+
+fn template() -> Value {
+    let resources = json!({"requests": {"cpu": "10m"}, "limits": {"memory": "64Mi"}});
+    json!({
+        "metadata": {"labels": {"app": "web"}, "annotations": {"kube-vip.io/guard-exempt": "logs, proxy"}},
+        "spec": {
+            "automountServiceAccountToken": false,
+            "initContainers": [{"name": "migrate", "image": "example.com/web:1", "command": ["migrate"]}],
+            "containers": [
+                {"name": "web", "image": "example.com/web:1", "command": ["web"], "args": ["-v"], "resources": resources},
+                {"name": "proxy", "image": "example.com/proxy:1"},
+            ],
+        },
+    })
+}
+
+fn deployment() -> String {
+    let spec = json!({"selector": {"matchLabels": {"app": "web"}}, "template": template()});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec})
+        .to_string()
+}
+
+fn config() -> GuardConfig {
+    GuardConfig {
+        image: "example.com/flagship:1".into(),
+        address: "10.96.0.9:9991".into(),
+        key: "ab".repeat(32),
+    }
+}
+
+async fn guarded_plan(bench: &Bench) -> Plan {
+    let plan = bench.plan(&deployment(), false).await.unwrap();
+    let guards = [(plan.objects()[0].id.clone(), config())].into();
+    plan.with_guards(&guards)
+}
+
+async fn guarded_pods(bench: &Bench) -> Vec<GuardedPod> {
+    let pods =
+        bench.objects("v1", "Pod").list(&ListParams::default().labels("kube-vip.io/guard")).await.unwrap();
+    pods.iter().map(|pod| GuardedPod::of(&json!(pod))).collect()
+}
+
+async fn census(bench: &Bench) -> Census {
+    let inventory = bench.tracker.borrow().inventory.clone();
+    bench.cluster.guard_census(&bench.owner, &inventory, &[].into()).await.unwrap()
+}
+
+pub(crate) async fn is_added_counted_and_removed(client: &kube::Client) {
+    let bench = Bench::new(client, "pt-guard").await;
+    let (cluster, permits) = (&bench.cluster, Open::new(1));
+    let spec = async || bench.objects("apps/v1", "Deployment").get("web").await.unwrap().data["spec"].clone();
+    bench.run(&deployment(), 1).await;
+    until("its pod is counted", async || census(&bench).await.unguarded_pods.len() == 1).await;
+    assert_eq!(census(&bench).await.gaps.len(), 1);
+    let original = spec().await;
+
+    let plan = guarded_plan(&bench).await;
+    let checked = cluster.check(&plan, Term(1), false).await.unwrap();
+    cluster.apply(&plan, &checked, &permits, Term(1), OPTIONS, &bench.tracker).await.unwrap();
+    assert_eq!(spec().await["template"]["spec"]["initContainers"][0]["name"], "flagship-guard");
+    let live = cluster.live_guards(&bench.owner, plan.workloads_to_guard().collect()).await.unwrap();
+    assert_eq!(Vec::from_iter(live.into_values().map(|live| live.config)), [Some(config())]);
+
+    until("a guarded pod exists", async || !guarded_pods(&bench).await.is_empty()).await;
+    let gated = guarded_pods(&bench).await.remove(0);
+    assert!(gated.gated.is_some() && gated.is_covered && gated.node.is_none());
+    let lost = ["one".to_owned(), "two".to_owned()];
+    cluster.ungate(&gated, &lost).await.unwrap();
+    until("the rollout ends", async || census(&bench).await.unguarded_pods.is_empty()).await;
+    assert_eq!(census(&bench).await.gaps, [""; 0]);
+    assert!(cluster.check(&plan, Term(1), false).await.unwrap().is_clean());
+
+    let running = guarded_pods(&bench).await.remove(0);
+    assert!(running.is_running && running.avoids == lost, "{running:?}");
+    assert!(cluster.revoke(&gated, &permits, Purpose::Prune).await.is_err(), "it has changed since");
+    cluster.revoke(&running, &permits, Purpose::Prune).await.unwrap();
+    let revoked = guarded_pods(&bench).await.remove(0);
+    assert!(revoked.is_revoked);
+    cluster.force_delete(&revoked, &permits, Purpose::Prune).await.unwrap();
+    assert!(guarded_pods(&bench).await.iter().all(|pod| pod.uid != revoked.uid));
+
+    bench.run(&deployment(), 1).await;
+    assert_eq!(spec().await, original);
+}
+
+pub(crate) async fn the_policy_guards_an_operators_pod_like_a_template(client: &kube::Client) {
+    let bench = Bench::new(client, "pt-guard-policy").await;
+    bench.run(include_str!("../../deploy/extra/guard-operators.yaml"), 1).await;
+    for name in ["guarded", "other"] {
+        let member = json!({"apiVersion": "kube-vip.io/v1alpha1", "kind": "MultiCluster", "metadata": {"name": name}, "spec": {}});
+        bench.write_as("test", member).await;
+    }
+    let GuardConfig { image, address, key } = config();
+    let owners = ["example.org/Database/db", "apps/Deployment/pool"];
+    let operators = json!({"image": image, "address": address, "key": key, "label": bench.owner.label(), "owners": owners});
+    let members = bench.objects("kube-vip.io/v1alpha1", "MultiCluster");
+    let status = Patch::Merge(json!({"status": {"guard": {"operators": operators}}}));
+    members.patch_status("guarded", &PatchParams::default(), &status).await.unwrap();
+
+    let admitted = async |mut pod: Value, [version, kind, name]: [&str; 3]| {
+        pod["metadata"]["name"] = "pod".into();
+        pod["metadata"]["labels"]["pod-template-hash"] = "5d9".into();
+        pod["metadata"]["ownerReferences"] =
+            json!([{"apiVersion": version, "kind": kind, "name": name, "uid": "u"}]);
+        let dry_run = PostParams { dry_run: true, ..Default::default() };
+        let pod =
+            bench.objects("v1", "Pod").create(&dry_run, &serde_json::from_value(pod).unwrap()).await.unwrap();
+        (pod.metadata.labels, pod.metadata.annotations, pod.data["spec"].clone())
+    };
+    let (database, foreign) = (["example.org/v1", "Database", "db"], ["example.org/v1", "Database", "db2"]);
+    until("pods are admitted", async || !bench.names("ServiceAccount").await.is_empty()).await;
+    let plain = admitted(template(), foreign).await;
+    until("the policy applies", async || admitted(template(), database).await != plain).await;
+
+    let injected = guarded_plan(&bench).await.objects()[0].body(Term(1))["spec"]["template"].clone();
+    let guarded = admitted(injected.clone(), foreign).await;
+    assert_eq!(admitted(template(), database).await, guarded);
+    assert_eq!(admitted(injected, database).await, guarded, "never twice");
+    assert_eq!(admitted(template(), ["apps/v1", "ReplicaSet", "pool-5d9"]).await, guarded);
+    assert_eq!(admitted(template(), ["apps/v1", "ReplicaSet", "pool-two-5d9"]).await, plain);
+    assert_eq!(admitted(template(), foreign).await, plain);
+    let mut bare = json!({"spec": {"containers": [{"name": "db", "image": "example.com/db:1"}]}});
+    assert!(admitted(bare.clone(), database).await.2["initContainers"].is_null(), "it has no command");
+    bare["spec"]["containers"][0]["command"] = json!(["db"]);
+    assert_eq!(admitted(bare, database).await.2["initContainers"][0]["name"], "flagship-guard");
+
+    members.delete("guarded", &DeleteParams::default()).await.unwrap();
+    until("it ends with the MultiCluster", async || admitted(template(), database).await == plain).await;
+}
