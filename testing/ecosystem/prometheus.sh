@@ -72,6 +72,8 @@ fleet neglected '.payload.spec.template.spec.schedulingGates = [{name: "never"}]
 redate neglected ca '-9 years' '+60 days'
 redate neglected newyork '-355 days' '+10 days'
 fleet uncertified '.callsign = "another"'
+# Its container has no command.
+edit sheffield database '{"election": {"guard": true}}'
 stop witness KILL
 mkdir no-certificates
 start_witness no-certificates database
@@ -109,6 +111,7 @@ fires FlagshipNotFollowed 'callsign="neglected"' newyork sheffield
 fires FlagshipMemberStalled 'callsign="another", reason="NoCertificate"' newyork sheffield
 fires FlagshipNoMember 'job="flagship-witness"'
 fires FlagshipNotProtected 'callsign="database", member="newyork"' newyork
+fires FlagshipNotGuarded 'callsign="database", member="sheffield"' sheffield
 fires FlagshipPaused 'callsign="neglected"' newyork sheffield
 fires FlagshipHandoverStuck 'callsign="stuck"' newyork
 everywhere has_no "$(ever_fired 'callsign=~"calm|", job!="flagship-witness"')"
@@ -128,6 +131,7 @@ step "that was every alert, and every query of the dashboard has data"
 diff <(yq -r '.groups[].rules[].alert // empty' rules.yaml | sort) <(sort -u fired)
 jq -r '(.. | .expr? // empty), (.templating.list[] | select(.type == "query").query | sub("label_values\\((?<series>.*),.*"; .series))' \
   "$ROOT/deploy/observability/dashboard.json" |
+  sed "/flagship_guard_/s/\$callsign/database/g" |
   sed "s/\$callsign/flaky/g; s/\$cluster/sheffield|/g; s/\$__rate_interval/1m/g; s/\$__range/${SECONDS}s/g" | grep . >queries
 for server in sheffield global; do
   rules_work $server

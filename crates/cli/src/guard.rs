@@ -5,12 +5,6 @@ use std::fmt;
 use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
 use flagship_payload::{ApiError, Cluster, Plan};
 use serde::Serialize;
-use serde_json::Value;
-
-/// A trial pod has its workload's labels, but is not part of the payload.
-pub(crate) fn is_trial(pod: &Value) -> bool {
-    pod["metadata"]["labels"]["kube-vip.io/guard-trial"].is_string()
-}
 
 /// The payload's pods in one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -12,7 +12,6 @@ use super::objects::{listed, metadata};
 use crate::cluster::Cluster;
 use crate::connect::settings::WITNESS;
 use crate::exit::{Exit, Stop};
-use crate::guard::is_trial;
 use crate::install::objects::{Named, kind, multiclusters, selector};
 use crate::operator::scene::Scene;
 use crate::style::printable;
@@ -270,7 +269,7 @@ impl Member {
         let pods = list(&self.cluster, &kind("v1", "Pod"), &workload.namespace, &selector).await.ok()?;
         let reason = pods
             .iter()
-            .filter(|pod| !is_trial(pod))
+            .filter(|pod| !flagship_payload::GuardTrial::is_pod(pod))
             .filter_map(PodReason::of)
             .find(|reason| reason.is_failure)?;
         Some(format!(" ({})", reason.text))

@@ -13,7 +13,6 @@ use serde_json::Value;
 
 use super::poll::Object;
 use crate::cluster::Cluster;
-use crate::guard::is_trial;
 use crate::install::objects::selector;
 use crate::liveness::Renewal;
 use crate::manifests;
@@ -155,7 +154,7 @@ async fn unready_pods(cluster: &Cluster, namespace: &str, live: &Value) -> Resul
     let api = Api::<Pod>::namespaced(cluster.client.clone(), namespace);
     let pods = cluster.call(api.list(&params)).await.map_err(|error| error.what)?;
     let unready = |pod: &Pod| {
-        let json = serde_json::to_value(pod).ok().filter(|pod| !is_trial(pod))?;
+        let json = serde_json::to_value(pod).ok().filter(|pod| !flagship_payload::GuardTrial::is_pod(pod))?;
         let (reason, name) = (PodReason::of(&json)?, pod.name_any());
         let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
         Some(UnreadyPod {

@@ -10,7 +10,6 @@ use super::roots::Roots;
 use crate::application::objects::{id_of, locate};
 use crate::cluster::Cluster;
 use crate::exit::Stop;
-use crate::guard::is_trial;
 use crate::writer::{list, read};
 
 /// The kinds that run pods, that refer to workloads, or that give them permissions.
@@ -82,7 +81,8 @@ impl Namespace<'_> {
         let served = kinds.filter_map(|kind| self.catalog.preferred(&kind));
         let lists =
             try_join_all(served.map(|kind| list(self.cluster, &kind.resource, self.name, selector))).await?;
-        let objects = lists.into_iter().flatten().filter(|object| !is_trial(object));
+        let objects =
+            lists.into_iter().flatten().filter(|object| !flagship_payload::GuardTrial::is_pod(object));
         Ok(objects.map(|object| (id_of(&object, self.name), object)).collect())
     }
 }

@@ -195,6 +195,10 @@ impl Steps {
 
     /// Pods may depend on permits although the guard has been turned off.
     pub(crate) fn remember_guard(&self, status: &MultiClusterStatus) {
+        // A stop may have emptied the inventory while permits still run.
+        if status.held_term.is_some() {
+            *self.guard.account.ledger() = Ledger::new(true);
+        }
         self.report(|progress| progress.guard = status.guard.as_ref().map(GuardReport::stored));
     }
 

@@ -80,6 +80,11 @@ impl GuardTrial {
         Self { hash, namespace: namespace.into(), template, config: config.clone(), workload: None }
     }
 
+    /// Whether this is a trial pod, which has its workload's labels but is not part of the payload.
+    pub fn is_pod(pod: &Value) -> bool {
+        pod["metadata"]["labels"][TRIAL_LABEL].is_string()
+    }
+
     /// Whose pods it stands for.
     pub fn subject(&self) -> String {
         self.workload
@@ -91,8 +96,9 @@ impl GuardTrial {
     pub(super) fn pod(&self, owner: &Owner, labels: &Value, account: &Value) -> Value {
         let (like, account) = (&self.template["spec"], &account["metadata"]);
         let mut container = self.config.container(&["probe"], like);
+        // With less CPU, a busy node takes many seconds to start the container.
         container["resources"] =
-            json!({"requests": {"cpu": "1m", "memory": "4Mi"}, "limits": {"cpu": "100m", "memory": "32Mi"}});
+            json!({"requests": {"cpu": "50m", "memory": "4Mi"}, "limits": {"cpu": "1", "memory": "32Mi"}});
         let mut labels = labels.as_object().cloned().unwrap_or_default();
         labels.remove(MULTICLUSTER_LABEL);
         labels.insert(TRIAL_LABEL.into(), owner.label().into());

@@ -15,8 +15,10 @@ use crate::daemon::tasks::until;
 use crate::payload::progress::{Progress, Target};
 use crate::payload::step::Steps;
 
-/// How long a new workload waits for its trial. Then it starts unguarded, and is rolled once the trial has passed.
+/// How long a promotion waits for a trial. Then the workload starts unguarded, and is rolled once the trial has passed.
 const TRIAL_WAIT: Duration = Duration::from_secs(10);
+/// The same for a workload that an edit adds. No outage lasts meanwhile, and a Job cannot get its guard later.
+const EDIT_WAIT: Duration = Duration::from_secs(60);
 /// How long new custom resources wait for the admission policy's parameters to be stored.
 const STORE_WAIT: Duration = Duration::from_secs(2);
 /// From a crash of the active replica to the first permit from the other one, for a daemon with few members.
@@ -84,7 +86,8 @@ impl Steps {
                     .as_ref()
                     .is_none_or(|report| !is_pending(report, &|one| !live.contains_key(&one.id)))
             };
-            let _ = timeout(TRIAL_WAIT, until(&mut self.progress.subscribe(), is_known)).await;
+            let wait = if self.progress.borrow().serving.serves() { EDIT_WAIT } else { TRIAL_WAIT };
+            let _ = timeout(wait, until(&mut self.progress.subscribe(), is_known)).await;
         }
     }
 
