@@ -27,6 +27,7 @@ use manifests::Install;
 use record::{Record, Stage};
 pub use tool::output;
 
+use crate::daemon::Flagship;
 use crate::progress::say;
 use crate::record::check_name;
 
@@ -178,7 +179,7 @@ impl Kind {
             }
         }
         let install = Install::read()?;
-        image::build(&install.image, &self.dir).await?;
+        self.provide_image(&install.image).await?;
         for name in &names {
             image::load(&install.image, name).await?;
             let daemon = Daemon::connect(name, &install).await?;
@@ -189,6 +190,15 @@ impl Kind {
         Ok(names)
     }
 
+    /// Tags `$KIND_DAEMON_IMAGE` with this name, or else builds the image. Returns a `flagship` that runs on this machine.
+    async fn provide_image(&self, name: &str) -> Result<PathBuf> {
+        let Ok(given) = std::env::var("KIND_DAEMON_IMAGE") else {
+            return image::build(name, &self.dir).await;
+        };
+        tool::docker(&["tag", &given, name]).await.context("KIND_DAEMON_IMAGE")?;
+        Ok(Flagship::find()?.path().to_owned())
+    }
+
     async fn make(&self, wanted: &Wanted) -> Result<()> {
         let name = &wanted.name;
         self.check_address(wanted).await?;
@@ -197,7 +207,7 @@ impl Kind {
         self.begun.store(true, Ordering::Relaxed);
         record.write(&self.dir)?;
         engine::ensure_network(wanted.service_address).await?;
-        let binary = image::build(&install.image, &self.dir).await?;
+        let binary = self.provide_image(&install.image).await?;
 
         if engine::node(name).await?.is_some() {
             bail!("somebody else made a kind cluster {name} meanwhile");
@@ -288,7 +298,7 @@ impl Kind {
         let daemon = Daemon::connect(name, &install).await?;
         daemon.wait_for_api().await?;
         if !all_have_image([&node].into_iter().chain(&workers), &install.image).await? {
-            image::build(&install.image, &self.dir).await?;
+            self.provide_image(&install.image).await?;
             image::load(&install.image, name).await?;
             done.push(format!("the image {}", install.image));
         }

@@ -402,7 +402,7 @@ impl Fault {
     }
 }
 
-async fn pause<'a>(nodes: impl IntoIterator<Item = &'a str>) -> Result<()> {
+pub(crate) async fn pause<'a>(nodes: impl IntoIterator<Item = &'a str>) -> Result<()> {
     let nodes: Vec<_> = nodes.into_iter().collect();
     run("docker", &[&["pause"], &nodes[..]].concat()).await.map(drop)
 }

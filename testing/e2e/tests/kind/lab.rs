@@ -61,8 +61,10 @@ impl Lab {
         for plot in PLOTS {
             harness(Some(plot)).await?;
         }
-        harness(None).await?;
-        load_payload_image(&PLOTS.map(|plot| plot.name)).await?;
+        if std::env::var_os("KIND_NO_RELOAD").is_none() {
+            harness(None).await?;
+        }
+        load_image(&web_image()).await?;
         let witness = match promise {
             Promise::Availability => {
                 // That of a series in Quorum before would still be a member.
@@ -98,6 +100,11 @@ impl Lab {
         lab.sheffield.name_in_dns("newyork-fleet", newyork.address).await?;
         lab.sheffield.apply_member(with_witness(&["newyork-fleet.default.svc.cluster.local:9990"])).await?;
         Ok(lab)
+    }
+
+    /// The standby first.
+    pub(crate) fn sites(&self) -> [&Site; 2] {
+        [&self.newyork, &self.sheffield]
     }
 
     /// Waits until sheffield alone runs the payload, and both members are content and hear everybody.
@@ -252,9 +259,10 @@ pub(crate) async fn harness(cluster: Option<Plot>) -> Result<()> {
     kind::run(arguments).await.map(drop)
 }
 
-async fn load_payload_image(clusters: &[&str]) -> Result<()> {
-    for name in clusters {
-        run("kind", &["load", "docker-image", &web_image(), "--name", name]).await?;
+/// Loads an image of the Docker engine into both clusters.
+pub(crate) async fn load_image(image: &str) -> Result<()> {
+    for Plot { name, .. } in PLOTS {
+        run("kind", &["load", "docker-image", image, "--name", name]).await?;
     }
     Ok(())
 }

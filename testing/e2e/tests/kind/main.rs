@@ -10,9 +10,12 @@
 //! whose name contains one of these words. It needs root for the cuts, and the image `$KIND_WEB_IMAGE` for the payload.
 
 mod adoption;
+mod control_plane;
 mod fault;
+mod guard;
 mod lab;
 mod placement;
+mod pods;
 mod probe;
 mod site;
 mod soak;
@@ -26,6 +29,7 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Result, bail};
 
 use crate::fault::Fault;
+use crate::guard::Guard;
 use crate::lab::{Lab, Promise};
 use crate::table::{Row, Table};
 
@@ -50,7 +54,17 @@ fn traffic_follows_the_lead() {
 
 #[test]
 fn soak_benign_disturbances_cost_no_pod() {
-    alone(soak::run());
+    alone(soak::run(Guard::Off));
+}
+
+#[test]
+fn soak_with_the_guard_kills_no_pod() {
+    alone(soak::run(Guard::On));
+}
+
+#[test]
+fn guarded_pods_stop_with_the_lease() {
+    alone(guard::run());
 }
 
 #[test]

@@ -14,23 +14,29 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 const EVERY: Duration = Duration::from_millis(50);
 /// An answer that takes longer is none.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// A request without an answer for this long has failed.
+const FAILED_AFTER: Duration = Duration::from_secs(3);
+
+type Log = Arc<Mutex<Vec<(Instant, Ipv4Addr)>>>;
 
 /// Asks the payload at several addresses for its page until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Clients {
-    answers: Arc<Mutex<Vec<(Instant, Ipv4Addr)>>>,
+    answers: Log,
+    /// When each failed request was sent.
+    failures: Log,
     _tasks: JoinSet<()>,
 }
 
 impl Clients {
     /// Begins to ask on this port of each address.
     pub(crate) fn start(addresses: &[Ipv4Addr], port: u16) -> Self {
-        let answers = Arc::new(Mutex::new(Vec::new()));
+        let (answers, failures) = (Log::default(), Log::default());
         let mut tasks = JoinSet::new();
         for &address in addresses {
-            tasks.spawn(ask(address, port, Arc::clone(&answers)));
+            tasks.spawn(ask(address, port, Arc::clone(&answers), Arc::clone(&failures)));
         }
-        Self { answers, _tasks: tasks }
+        Self { answers, failures, _tasks: tasks }
     }
 
     /// All answers since a time.
@@ -48,6 +54,15 @@ impl Clients {
     /// When this address answered first, from a time on.
     pub(crate) fn first(&self, address: Ipv4Addr, since: Instant) -> Option<Instant> {
         self.since(since).into_iter().find(|(_, from)| *from == address).map(|(at, _)| at)
+    }
+
+    /// How many requests to this address were answered since a time, and how many failed. Waits for those in flight.
+    pub(crate) async fn tally(&self, address: Ipv4Addr, since: Instant) -> [usize; 2] {
+        tokio::time::sleep(FAILED_AFTER).await;
+        [&self.answers, &self.failures].map(|log| {
+            let log = log.lock().unwrap_or_else(PoisonError::into_inner);
+            log.iter().filter(|(at, to)| *at >= since && *to == address).count()
+        })
     }
 
     /// The longest time without an answer of anybody, between two times.
@@ -77,15 +92,18 @@ impl Clients {
     }
 }
 
-async fn ask(address: Ipv4Addr, port: u16, answers: Arc<Mutex<Vec<(Instant, Ipv4Addr)>>>) {
+async fn ask(address: Ipv4Addr, port: u16, answers: Log, failures: Log) {
     let mut tick = interval(EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let answers = Arc::clone(&answers);
+        let (answers, failures) = (Arc::clone(&answers), Arc::clone(&failures));
         // A request that hangs must not hold up the next.
         tokio::spawn(async move {
-            if let Ok(Ok((200, _))) = timeout(PATIENCE, http_get((address, port), "/")).await {
+            let sent = Instant::now();
+            if !matches!(timeout(FAILED_AFTER, http_get((address, port), "/")).await, Ok(Ok((200, _)))) {
+                failures.lock().unwrap_or_else(PoisonError::into_inner).push((sent, address));
+            } else if sent.elapsed() <= PATIENCE {
                 answers.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), address));
             }
         });

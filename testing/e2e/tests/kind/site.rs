@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::lab::{harness, run};
+use crate::pods::{self, Pod, Process};
 
 /// The namespace of `deploy/install.yaml`.
 pub(crate) const SYSTEM: &str = "kube-vip-multi-cluster-system";
@@ -26,7 +27,7 @@ pub(crate) const DEPLOYMENT: &str = "kube-vip-multi-cluster-controller-manager";
 pub(crate) const NAMESPACE: &str = "default";
 /// A watch on a node that was stopped ends with this.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The image of the payload: an HTTP server on 8080. `KIND_WEB_IMAGE` names another one.
 const WEB_IMAGE: &str = "kindlab/web:1";
@@ -39,7 +40,9 @@ pub(crate) struct Site {
     pub(crate) address: Ipv4Addr,
     /// What its API server says.
     pub(crate) watch: Watch,
-    client: Client,
+    pub(crate) client: Client,
+    /// The entrypoint of the payload's image. A guarded container must state it.
+    web_command: Value,
     /// Its nodes, that of the control plane first.
     nodes: Vec<Node>,
     _load_balancer: JoinSet<()>,
@@ -61,16 +64,6 @@ pub(crate) struct Plot {
     pub(crate) address: Ipv4Addr,
     /// How many nodes it has: that of the control plane, and workers.
     pub(crate) nodes: u8,
-}
-
-/// The process of a daemon.
-#[derive(Debug)]
-pub(crate) struct Process {
-    /// The pod that it is in.
-    pub(crate) pod: String,
-    node: String,
-    /// As its node counts.
-    pid: String,
 }
 
 /// Which failover [`Site::announced`] is asked for.
@@ -117,7 +110,10 @@ impl Site {
         let mut load_balancer = JoinSet::new();
         load_balancer.spawn(give_addresses(client.clone(), address));
         let watch = Watch::over(client.clone(), &payload);
-        Ok(Self { name, address, watch, client, nodes, _load_balancer: load_balancer })
+        let entrypoint =
+            run("docker", &["inspect", "-f", "{{json .Config.Entrypoint}}", &web_image()]).await?;
+        let web_command = serde_json::from_str(&entrypoint)?;
+        Ok(Self { name, address, watch, client, web_command, nodes, _load_balancer: load_balancer })
     }
 
     /// The node with its API server.
@@ -150,7 +146,7 @@ impl Site {
         if !election.is_null() {
             plan.set("election", election);
         }
-        plan.set("payload", json!(payload(self.name, Release::Good)));
+        plan.set("payload", json!(documents(&payload(self, Release::Good))));
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("kube-vip.io", "v1alpha1", "MultiCluster"));
         self.put(kind, &plan.object).await
     }
@@ -163,7 +159,7 @@ impl Site {
 
     /// Edits the member's payload.
     pub(crate) async fn release(&self, release: Release) -> Result<()> {
-        self.edit(&json!({"payload": payload(self.name, release)})).await
+        self.edit(&json!({"payload": documents(&payload(self, release))})).await
     }
 
     /// Reads an object from the API server, bypassing the watch.
@@ -299,14 +295,21 @@ impl Site {
 
     /// The pod whose daemon serves the member.
     pub(crate) async fn active_pod(&self) -> Result<String> {
-        let lease = format!("flagship.{NAMESPACE}.{}", self.name);
-        let holder = self
-            .kubectl(&["-n", SYSTEM, "get", "lease", &lease, "-o", "jsonpath={.spec.holderIdentity}"])
-            .await?;
-        let pods = r#"jsonpath={range .items[*]}{.metadata.uid} {.metadata.name}{"\n"}{end}"#;
-        let pods = self.kubectl(&["-n", SYSTEM, "get", "pods", "-o", pods]).await?;
-        let found = pods.lines().find_map(|line| line.strip_prefix(holder.trim()));
-        Ok(found.with_context(|| format!("no pod with uid {holder:?} among: {pods}"))?.trim().to_owned())
+        Ok(self.active_replica().await?.name().to_owned())
+    }
+
+    /// The same, with its spec and status.
+    pub(crate) async fn active_replica(&self) -> Result<Pod> {
+        let leases = format!("/apis/coordination.k8s.io/v1/namespaces/{SYSTEM}/leases");
+        let lease = self.get(&format!("{leases}/flagship.{NAMESPACE}.{}", self.name)).await?;
+        let holder = &lease["spec"]["holderIdentity"];
+        let found = self.replicas().await?.into_iter().find(|pod| holder == pod.uid());
+        found.with_context(|| format!("no pod of the daemon has the UID {holder}"))
+    }
+
+    /// The daemon's pods.
+    pub(crate) async fn replicas(&self) -> Result<Vec<Pod>> {
+        Pod::list(self, SYSTEM, "control-plane=controller-manager").await
     }
 
     /// Whether the daemon that serves the member says itself that it leads. The status may still be that of the one before,
@@ -314,34 +317,18 @@ impl Site {
     pub(crate) async fn leads(&self) -> bool {
         let Ok(pod) = self.active_pod().await else { return false };
         let path = format!("/api/v1/namespaces/{SYSTEM}/pods/{pod}:8081/proxy/leader/{CALLSIGN}");
-        self.kubectl(&["get", "--raw", &path]).await.is_ok()
+        let Ok(request) = hyper::Request::get(path).body(Vec::new()) else { return false };
+        matches!(timeout(CALL_TIMEOUT, self.client.request_text(request)).await, Ok(Ok(_)))
     }
 
     /// The process of the daemon that serves the member.
     pub(crate) async fn active_process(&self) -> Result<Process> {
-        let pod = self.active_pod().await?;
-        let wanted = "jsonpath={.metadata.uid} {.spec.nodeName}";
-        let said = self.kubectl(&["-n", SYSTEM, "get", "pod", &pod, "-o", wanted]).await?;
-        let (uid, node) = said.trim().split_once(' ').with_context(|| format!("of pod {pod}: {said:?}"))?;
-        // The name of its control group has the pod's uid, with dashes or underscores.
-        let script = format!(
-            "for pid in $(pgrep -x flagship); do tr _ - </proc/$pid/cgroup | grep -q {uid} && echo $pid; done; true"
-        );
-        let found = run("docker", &["exec", node, "bash", "-c", &script]).await?;
-        let pid = found.lines().next().with_context(|| format!("no process of pod {pod} on {node}"))?;
-        Ok(Process { node: node.to_owned(), pid: pid.to_owned(), pod })
+        self.active_replica().await?.init_process().await
     }
 
     /// Kills the replica that serves the member, together with its pod.
     pub(crate) async fn kill_active_replica(&self) -> Result<()> {
-        let process = self.active_process().await?;
-        let pod = &process.pod;
-        // Stopped first, so that it hears of no SIGTERM and announces nothing; its pod is deleted, so that no
-        // container with the same uid takes the Lease again.
-        process.signal("-STOP").await?;
-        let force = ["-n", SYSTEM, "delete", "pod", pod, "--grace-period=0", "--force", "--wait=false"];
-        self.kubectl(&force).await?;
-        process.signal("-KILL").await
+        pods::kill(&[self.active_replica().await?]).await
     }
 
     /// Ends daemons that were stopped, so that the kubelet starts them again.
@@ -360,13 +347,6 @@ impl Site {
     }
 }
 
-impl Process {
-    /// Sends it a signal, on its node, as nothing in the image could.
-    pub(crate) async fn signal(&self, signal: &str) -> Result<()> {
-        run("docker", &["exec", &self.node, "kill", signal, &self.pid]).await.map(drop)
-    }
-}
-
 /// The names that kind gives to the nodes of a cluster.
 fn node_names(cluster: &str, count: u8) -> impl Iterator<Item = String> {
     let workers = (1..count).map(move |number| match number {
@@ -382,13 +362,14 @@ pub(crate) fn web_image() -> String {
 }
 
 /// A Deployment with a LoadBalancer Service and a disruption budget. Its pods need a moment to end, as those of a database do.
-fn payload(cluster: &str, release: Release) -> String {
+pub(crate) fn payload(site: &Site, release: Release) -> [Value; 3] {
     let labels = json!({"app": "web"});
     let mut container = json!({
-        "name": "web", "image": web_image(), "imagePullPolicy": "IfNotPresent", "args": ["serve"],
+        "name": "web", "image": web_image(), "imagePullPolicy": "IfNotPresent",
+        "command": site.web_command, "args": ["serve"], "securityContext": restricted(),
         // Without a request, a busy machine starves the pod.
         "resources": {"requests": {"cpu": "150m"}},
-        "env": [{"name": "CLUSTER", "value": cluster}],
+        "env": [{"name": "CLUSTER", "value": site.name}],
         "ports": [{"containerPort": 8080, "protocol": "TCP"}],
         "readinessProbe": {"httpGet": {"path": "/", "port": 8080}, "periodSeconds": 1}
     });
@@ -416,7 +397,20 @@ fn payload(cluster: &str, release: Release) -> String {
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web"},
         "spec": {"minAvailable": 1, "selector": {"matchLabels": labels}, "unhealthyPodEvictionPolicy": "AlwaysAllow"}
     });
-    format!("{deployment}\n---\n{service}\n---\n{budget}\n")
+    [deployment, service, budget]
+}
+
+/// These objects as one YAML stream.
+pub(crate) fn documents(objects: &[Value]) -> String {
+    objects.iter().map(|object| format!("---\n{object}\n")).collect()
+}
+
+/// A container's security context that Pod Security `restricted` admits.
+pub(crate) fn restricted() -> Value {
+    json!({
+        "runAsNonRoot": true, "runAsUser": 1000, "allowPrivilegeEscalation": false,
+        "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}
+    })
 }
 
 /// The load balancer before the payload: gives each Service that wants an address the cluster's own, on which the node

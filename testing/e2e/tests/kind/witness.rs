@@ -16,7 +16,7 @@ pub(crate) const NAME: &str = "witness";
 pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(172, 18, 100, 240);
 const CONTAINER: &str = "flagship-kind-witness";
 /// The image that the harness has built for the clusters.
-const IMAGE: &str = "flagship:0.1.0";
+pub(crate) const IMAGE: &str = "flagship:0.1.0";
 
 /// A witness that runs, or has been stopped and can run again with what it knew.
 pub(crate) struct Witness;

@@ -10,7 +10,7 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use tokio::time::sleep;
 
-use super::control_plane::{self, API_SERVER};
+use crate::control_plane::{self, API_SERVER};
 use crate::lab::{Lab, SETTLE, unblock};
 use crate::placement::Where;
 use crate::site::{NAMESPACE, Release, Site};

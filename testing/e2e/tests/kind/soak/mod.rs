@@ -1,8 +1,8 @@
 //! The soak test: disturbances that plain Kubernetes survives must neither move the lead nor cost a pod. The fleet is in
 //! mode Quorum with default settings. A real failover at the end shows that it was not simply inert.
 
-mod control_plane;
 mod disturbance;
+mod kills;
 
 use std::time::{Duration, Instant};
 
@@ -10,10 +10,13 @@ use anyhow::{Context, Result, ensure};
 use clusters::readiness::until;
 
 use crate::fault::stop;
+use crate::guard::Guard;
 use crate::lab::{Lab, Promise, SETTLE, holds};
+use crate::pods::Pod;
 use crate::site::{DEPLOYMENT, Facts, NAMESPACE, Release, SYSTEM, Site};
-use crate::tell;
+use crate::{control_plane, tell};
 use disturbance::Disturbance;
+use kills::Kills;
 
 /// The default `health.promoteTimeout`, and time to act on it. The last bad release stays for at least this long.
 const STUCK_ROLLOUT: Duration = Duration::from_secs(630);
@@ -22,7 +25,7 @@ const GAP: Duration = Duration::from_secs(2);
 /// An evicted pod refuses connections until kube-proxy has caught up.
 const LONGEST_SILENCE: Duration = Duration::from_secs(5);
 
-pub(crate) async fn run() -> Result<()> {
+pub(crate) async fn run(guard: Guard) -> Result<()> {
     let seed = std::env::var("SOAK_SEED").map_or(Ok(1), |seed| seed.parse()).context("SOAK_SEED")?;
     let lab = Lab::open(Promise::Quorum).await?;
     lab.steady().await?;
@@ -30,8 +33,11 @@ pub(crate) async fn run() -> Result<()> {
         control_plane::prepare(site).await?;
     }
     recover(&lab).await?;
+    guard.set(&lab).await?;
     let facts = lab.steady().await?;
-    let baseline = Baseline { facts, deletes: deletes(&lab).await?.len(), since: Instant::now() };
+    let kills = Kills::watch(&lab.sheffield);
+    let baseline =
+        Baseline { guard, kills, facts, deletes: deletes(&lab).await?.len(), since: Instant::now() };
 
     let schedule = disturbance::schedule(seed);
     let mut released = baseline.since;
@@ -55,7 +61,7 @@ pub(crate) async fn run() -> Result<()> {
     disturbance::release(&lab, Release::Good).await?;
     baseline.unharmed(&lab).await?;
     tell(&format!(
-        "seed {seed}: {} disturbances in {:.0?}, a rollout stuck for {stuck:.0?}: no move, nothing deleted by Flagship, \
+        "seed {seed}: {} disturbances in {:.0?}, a rollout stuck for {stuck:.0?}: no move, no container killed, nothing deleted by Flagship, \
          longest time without an answer {:.2?}",
         schedule.len(),
         baseline.since.elapsed(),
@@ -64,11 +70,14 @@ pub(crate) async fn run() -> Result<()> {
 
     fail_over(&lab).await?;
     ensure!(deletes(&lab).await?.len() > baseline.deletes, "the audit log missed the deletes of a real move");
+    Guard::Off.set(&lab).await?;
     lab.close().await
 }
 
 /// The state before the first disturbance.
 struct Baseline {
+    guard: Guard,
+    kills: Kills,
     facts: Facts,
     /// Setting the fleet up may have moved the payload.
     deletes: usize,
@@ -79,6 +88,11 @@ impl Baseline {
     async fn unharmed(&self, lab: &Lab) -> Result<()> {
         let deleted: Vec<String> = deletes(lab).await?.into_iter().skip(self.deletes).collect();
         ensure!(deleted.is_empty(), "Flagship deleted:\n{}", deleted.join("\n"));
+        let killed = self.kills.seen();
+        ensure!(killed.is_empty(), "containers were killed: {killed:#?}");
+        for pod in Pod::of_app(&lab.sheffield, "web").await? {
+            ensure!(pod.guard() == self.guard, "the guard of {} is {:?}", pod.name(), pod.guard());
+        }
         let moved = lab.newyork.watch.state().deployment_created_since(self.since);
         ensure!(moved.is_none(), "newyork started the payload");
         ensure!(lab.sheffield.facts()?.uid == self.facts.uid, "the Deployment was recreated");

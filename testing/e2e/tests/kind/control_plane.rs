@@ -7,15 +7,24 @@ use clusters::readiness::until;
 use serde_json::{Value, json};
 
 use crate::lab::{SETTLE, run};
+use crate::pods::TRIAL_PREFIX;
 use crate::site::{NAMESPACE, SYSTEM, Site};
 
-pub(super) const API_SERVER: &str = "kube-apiserver";
+pub(crate) const API_SERVER: &str = "kube-apiserver";
 /// On the control plane's node, so the log outlives restarts of the API server.
 const AUDIT: &str = "/var/log/flagship-audit";
 
-/// Turns the audit log on, and leader election off: the controllers would exit at each API outage, and the kubelet's
-/// backoff would soon keep them down for minutes. Their watches then lag after an outage, so nodes get a longer grace period.
-pub(super) async fn prepare(site: &Site) -> Result<()> {
+/// The controllers would exit at each API outage, and the kubelet's backoff would soon keep them down for minutes.
+pub(crate) async fn disable_leader_election(site: &Site) -> Result<()> {
+    let script =
+        "cd /etc/kubernetes/manifests && sed -i \"$1\" kube-controller-manager.yaml kube-scheduler.yaml";
+    shell(site, script, "s/--leader-elect=true/--leader-elect=false/").await.map(drop)
+}
+
+/// Turns the audit log on, and leader election off. The controllers' watches then lag after an outage, so nodes get a longer
+/// grace period.
+pub(crate) async fn prepare(site: &Site) -> Result<()> {
+    disable_leader_election(site).await?;
     let policy = json!({
         "apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"],
         "rules": [{
@@ -25,7 +34,6 @@ pub(super) async fn prepare(site: &Site) -> Result<()> {
     });
     let script = format!(
         "mkdir -p {AUDIT} && cd {AUDIT} && touch log && printf %s \"$1\" >policy && cd /etc/kubernetes/manifests && \
-         sed -i s/--leader-elect=true/--leader-elect=false/ kube-controller-manager.yaml kube-scheduler.yaml && \
          sed -i -e /node-monitor-grace/d -e '/--leader-elect=/{{p;s/--.*/--node-monitor-grace-period=5m/}}' kube-controller-manager.yaml"
     );
     shell(site, &script, &policy.to_string()).await?;
@@ -33,7 +41,7 @@ pub(super) async fn prepare(site: &Site) -> Result<()> {
 }
 
 /// Kills the API server and waits for its replacement. That is a new pod, which has no restart backoff.
-pub(super) async fn restart_api_server(site: &Site) -> Result<()> {
+pub(crate) async fn restart_api_server(site: &Site) -> Result<()> {
     let manifest = format!("/etc/kubernetes/manifests/{API_SERVER}.yaml");
     let mut pod: Value = serde_saphyr::from_str(&shell(site, "cat \"$1\"", &manifest).await?)?;
     add_audit_log(&mut pod)?;
@@ -42,6 +50,30 @@ pub(super) async fn restart_api_server(site: &Site) -> Result<()> {
         "printf %s \"$1\" >/etc/kubernetes/next && mv /etc/kubernetes/next {manifest} && pkill -KILL -x {API_SERVER}"
     );
     shell(site, &script, &pod.to_string()).await?;
+    await_api_server(site).await
+}
+
+/// Kills the API server, and keeps it down.
+pub(crate) async fn stop_api_server(site: &Site) -> Result<()> {
+    let script = "cd /etc/kubernetes && pid=$(pgrep -x $1) && mv manifests/$1.yaml . && kill -KILL $pid";
+    shell(site, script, API_SERVER).await.map(drop)
+}
+
+/// Undoes [`stop_api_server`], if necessary. Restarts its clients too, which would back off for up to a minute.
+pub(crate) async fn start_api_server(site: &Site) -> Result<()> {
+    let script = "cd /etc/kubernetes && if [ -e $1.yaml ]; then mv -v $1.yaml manifests; fi";
+    if shell(site, script, API_SERVER).await?.is_empty() {
+        return Ok(());
+    }
+    await_api_server(site).await?;
+    for node in site.node_names() {
+        let script = "kill $(pgrep '^kube-(controller|scheduler|proxy)'); systemctl restart kubelet";
+        run("docker", &["exec", node, "sh", "-c", script]).await?;
+    }
+    Ok(())
+}
+
+async fn await_api_server(site: &Site) -> Result<()> {
     let path = format!("/api/v1/namespaces/{NAMESPACE}");
     until("the API server is back", SETTLE, async || Ok(site.get(&path).await.ok())).await.map(drop)
 }
@@ -63,13 +95,13 @@ fn add_audit_log(pod: &mut Value) -> Result<()> {
 }
 
 /// Freezes a process of the control plane for a while.
-pub(super) async fn stall(site: &Site, process: &str, time: Duration) -> Result<()> {
+pub(crate) async fn stall(site: &Site, process: &str, time: Duration) -> Result<()> {
     let script = format!("pkill -STOP -x \"$1\" && sleep {} && pkill -CONT -x \"$1\"", time.as_secs_f64());
     shell(site, &script, process).await.map(drop)
 }
 
-/// The daemon's delete requests in the payload's namespace, without dry runs. Each line starts with its time.
-pub(super) async fn deletes(site: &Site) -> Result<Vec<String>> {
+/// The daemon's delete requests in the payload's namespace, without dry runs and trial pods. Each line starts with its time.
+pub(crate) async fn deletes(site: &Site) -> Result<Vec<String>> {
     let log = shell(site, "cat \"$1\"/log", AUDIT).await?;
     let mut deletes = Vec::new();
     // The last line may be incomplete.
@@ -78,7 +110,8 @@ pub(super) async fn deletes(site: &Site) -> Result<Vec<String>> {
         // A request that was rejected before its body was read has no options, and deleted nothing.
         let rejected =
             event["requestObject"].is_null() && event["responseStatus"]["code"].as_u64() >= Some(400);
-        if !rejected && event["requestObject"]["dryRun"].is_null() {
+        let is_trial = event["objectRef"]["name"].as_str().is_some_and(|name| name.starts_with(TRIAL_PREFIX));
+        if !rejected && !is_trial && event["requestObject"]["dryRun"].is_null() {
             deletes.push(format!("{} {} {}", event["stageTimestamp"], site.name, event["requestURI"]));
         }
     }
