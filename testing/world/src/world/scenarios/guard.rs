@@ -1,4 +1,4 @@
-//! Guarded pods (E140 to E146). Every step also asserts that processes of the payload run in one cluster at most.
+//! Guarded pods (E140 to E147). Every step also asserts that processes of the payload run in one cluster at most.
 
 use flagship_k8s_api::GUARD_KEY_SECRET;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ fn web() -> Payload {
 }
 
 fn ignores_sigterm() -> Payload {
-    Payload { grace_seconds: 600, ends_in_ms: 600_000, ..web() }
+    Payload { grace_seconds: 45, ends_in_ms: 600_000, ..web() }
 }
 
 fn guard(is_on: bool) -> Value {
@@ -40,6 +40,13 @@ impl Scenario {
             it.site().object()["status"]["guard"].is_null() && it.reason_of("Guarded").is_null()
         });
         self.check(self.nodes(|nodes| nodes.guarded().count()) == 0, "no guarded process is left");
+    }
+
+    fn patch_elections(&self, election: &Value) {
+        for site in &self.world.sites {
+            let patch = |member: &mut Value| merge_patch(member, &json!({"spec": {"election": election}}));
+            site.cluster.with(|server, _| server.change(&site.member(), "kubectl", "", patch));
+        }
     }
 
     fn reason_of(&self, condition: &str) -> Value {
@@ -137,6 +144,20 @@ fn a_switchover_waits_for_no_permit_of_a_pod_whose_end_was_reported() {
     fleet.standby_runs_within(6);
 }
 
+#[test]
+#[cfg_attr(not(feature = "long"), ignore = "needs the feature long")]
+fn a_shortened_stop_grace_still_covers_the_longer_permits() {
+    let mut fleet = Scenario::guarded(3, ignores_sigterm());
+    for grace in ["120s", "10s"] {
+        fleet.patch_elections(&json!({"stopGrace": grace}));
+        fleet.stays_untouched(12);
+    }
+    fleet.inject(Fault::Killed(Which::All), FOREVER);
+    // The pod still has a long permit.
+    fleet.stays_untouched(40);
+    fleet.standby_runs_within(110);
+}
+
 fn force_deletion_in_a_switchover() -> Scenario {
     let mut fleet = Scenario::guarded(3, ignores_sigterm());
     fleet.inject(Fault::Switchover, 1);
@@ -205,10 +226,7 @@ fn a_new_daemon_image_rolls_nothing() {
 fn leaving_quorum_kills_nothing() {
     // The guarded pod takes longer than a permit to terminate.
     let mut fleet = Scenario::guarded(3, Payload { ends_in_ms: 25_000, ..web() });
-    for site in &fleet.world.sites {
-        let leave = |member: &mut Value| merge_patch(member, &json!({"spec": {"election": null}}));
-        site.cluster.with(|server, _| server.change(&site.member(), "kubectl", "", leave));
-    }
+    fleet.patch_elections(&Value::Null);
     fleet.stays_untouched(24);
     fleet.check(fleet.nodes(|nodes| nodes.guarded().count()) == 1, "the old pod still gets permits");
     fleet.until_unguarded();
