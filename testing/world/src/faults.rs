@@ -228,7 +228,7 @@ impl World {
             Undo::Upgrade => site.starts_older = false,
             Undo::EndLoss => site.cluster.with(|_, nodes| nodes.network.lock().loss_percent = 0),
             Undo::EndDelay => {
-                site.cluster.with(|_, nodes| nodes.network.lock().answer_delay = Duration::ZERO)
+                site.cluster.with(|_, nodes| nodes.network.lock().answer_delay = Duration::ZERO);
             }
         }
     }

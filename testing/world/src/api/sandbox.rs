@@ -173,7 +173,7 @@ impl Sandbox {
         if self.reported.as_ref() != Some(&self.status) {
             self.reported = Some(self.status.clone());
             server.change(&self.pod, "kubelet", "status", |pod| {
-                pod["status"] = self.status.render(&pod["spec"])
+                pod["status"] = self.status.render(&pod["spec"]);
             });
         } else if self.status.is_terminal && self.deleted_at.is_some() {
             deletion::delete(server, &self.pod, Some(0), false);

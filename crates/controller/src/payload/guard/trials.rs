@@ -116,7 +116,7 @@ impl Trials {
                 }
             }
             Err(TrialError::Api(error)) if error.is_transient() => {
-                debug!(%error, "cannot run a trial pod; retrying")
+                debug!(%error, "cannot run a trial pod; retrying");
             }
             Err(error) => {
                 let message = format!(
