@@ -17,7 +17,7 @@ fn coverage(one: &Located) -> Option<Finding> {
     let message = format!("{}: Guarded={} in {}: {}", one.fleet, guarded.status, one.name, guarded.message);
     Some(match guarded.status.as_str() {
         "True" => Finding::ok(Topic::Failover, message),
-        _ => Finding::warn(Topic::Failover, message, "docs/guard.md#troubleshooting"),
+        _ => Finding::warn(Topic::Failover, message, "docs/troubleshooting.md#pods-are-not-guarded"),
     })
 }
 
