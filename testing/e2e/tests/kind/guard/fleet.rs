@@ -89,7 +89,7 @@ async fn check_member(site: &Site, guard: Guard) -> Result<()> {
     }
     match guard {
         Guard::On => {
-            ensure!(site.protected() == "True, Guarded", "SplitBrainProtected: {}", site.protected())
+            ensure!(site.protected() == "True, Guarded", "SplitBrainProtected: {}", site.protected());
         }
         Guard::Off => ensure!(status["guard"].is_null(), "status.guard: {}", status["guard"]),
     }

@@ -66,7 +66,7 @@ async fn measure(lab: &Lab, fault: Fault, guard: Guard, timings: Timings) -> Res
     let replicas = sheffield.replicas().await?;
     match fault {
         Fault::Killed => {
-            drop(sheffield.kubectl(&["cordon", sheffield.control_plane(), sheffield.worker()]).await?)
+            sheffield.kubectl(&["cordon", sheffield.control_plane(), sheffield.worker()]).await?;
         }
         Fault::CutWithoutApi => outlast_api_server(lab).await?,
         _ => {}
