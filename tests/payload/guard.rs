@@ -5,7 +5,7 @@ use flagship_types::Term;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, OPTIONS, Open, until};
+use crate::bench::{Bench, OPTIONS, Open, owned_by, until};
 
 fn template() -> Value {
     let resources = json!({"requests": {"cpu": "10m"}, "limits": {"memory": "64Mi"}});
@@ -134,4 +134,36 @@ pub(crate) async fn the_policy_guards_an_operators_pod_like_a_template(client: &
 
     members.delete("guarded", &DeleteParams::default()).await.unwrap();
     until("it ends with the MultiCluster", async || admitted(template(), database).await == plain).await;
+}
+
+pub(crate) async fn jobs_keep_the_guard_that_they_have(client: &kube::Client) {
+    let bench = Bench::new(client, "pt-guard-jobs").await;
+    let mut spec = json!({"suspend": true, "template": template()});
+    spec["template"]["spec"]["restartPolicy"] = "Never".into();
+    let metadata = json!({"name": "once", "annotations": {"kube-vip.io/recreate": "true"}});
+    let mut job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec});
+    let cron_job = json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "daily"},
+        "spec": {"schedule": "@daily", "suspend": true, "jobTemplate": {"spec": spec}}});
+    bench.run(&format!("---\n{job}\n---\n{cron_job}"), 1).await;
+
+    let stays = async |job: &Value| {
+        let plan = bench.plan(&job.to_string(), false).await.unwrap();
+        bench.cluster.live_guards(&bench.owner, plan.workloads_to_guard().collect()).await.unwrap().len() == 1
+    };
+    job["spec"]["parallelism"] = 2.into();
+    assert!(stays(&job).await, "this edit is made in place");
+    job["spec"]["template"]["spec"]["containers"][0]["args"] = json!(["-q"]);
+    assert!(!stays(&job).await, "this one recreates it");
+
+    // A run from before the guard was turned off, which has no pod at the moment.
+    let owner = bench.objects("batch/v1", "CronJob").get("daily").await.unwrap();
+    job["metadata"] = json!({"name": "daily-1", "ownerReferences": owned_by(&owner)});
+    job["spec"]["template"] =
+        guarded_plan(&bench).await.objects()[0].body(Term(1))["spec"]["template"].clone();
+    job["spec"]["template"]["spec"]["restartPolicy"] = "Never".into();
+    bench.write_as("kube-controller-manager", job).await;
+    assert_eq!(
+        Vec::from_iter(census(&bench).await.guarded_workloads.into_iter().map(|id| id.name)),
+        ["daily-1"]
+    );
 }

@@ -50,6 +50,7 @@ const APPLYING: &[Case] = cases![
     others::fields_of_others_are_theirs,
     others::what_comes_along_is_no_reason_to_refuse,
     guard::is_added_counted_and_removed,
+    guard::jobs_keep_the_guard_that_they_have,
     guard::the_policy_guards_an_operators_pod_like_a_template,
 ];
 

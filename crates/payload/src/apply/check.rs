@@ -301,7 +301,7 @@ const IMMUTABLE: [&str; 7] = [
 ];
 
 /// The field whose change is refused because it can never change.
-fn immutable_field(error: &ApiError) -> Option<String> {
+pub(crate) fn immutable_field(error: &ApiError) -> Option<String> {
     let ApiError::Refused { code: 422, message, .. } = error else { return None };
     if !IMMUTABLE.iter().any(|words| message.contains(words)) {
         return None;

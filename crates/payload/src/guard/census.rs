@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::{APPLIED_ANNOTATION, GUARD_EXEMPT_ANNOTATION, MULTICLUSTER_LABEL};
+use flagship_k8s_api::{GUARD_EXEMPT_ANNOTATION, MULTICLUSTER_LABEL};
 use kube::core::ObjectMeta;
 use serde_json::Value;
 
+use crate::apply::check::immutable_field;
 use crate::client::cluster::{Cluster, concurrently};
 use crate::dependents::running::Parent;
 use crate::integrations::is_parent_kind;
@@ -13,7 +14,7 @@ use crate::inventory::entries::Inventory;
 use crate::model::error::ApiError;
 use crate::model::guard::{GuardConfig, applications, is_wrapped, obstacles};
 use crate::model::json::{condition, is_finished, text};
-use crate::model::object::{ObjectId, annotation, label, metadata_of};
+use crate::model::object::{ObjectId, label, metadata_of};
 use crate::model::owner::Owner;
 use crate::model::pod_template::{pod_template, template_path};
 use crate::plan::object::PlannedObject;
@@ -77,16 +78,31 @@ impl Cluster {
                 }
                 live => live?,
             };
-            let stays = |live: &ObjectMeta| {
-                let is_edited = annotation(live, APPLIED_ANNOTATION) != Some(object.hash());
-                live.deletion_timestamp.is_none()
-                    && !(is_edited && object.id.has_fixed_guard() && object.may_be_recreated())
+            let Some(live) = live.filter(|live| live.metadata.deletion_timestamp.is_none()) else {
+                return Ok(None);
             };
-            let live =
-                live.filter(|live| stays(&live.metadata)).and_then(|live| serde_json::to_value(live).ok());
-            Ok(live.map(|live| (object.id.clone(), LiveGuard::of(&object.id, &live, owner))))
+            let guard = LiveGuard::of(&object.id, &serde_json::to_value(live).unwrap_or_default(), owner);
+            let is_recreated = self.is_recreated(object, &guard, owner).await?;
+            Ok((!is_recreated).then(|| (object.id.clone(), guard)))
         });
         concurrently(reads.collect()).await.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    /// Whether an edit recreates the object even if it keeps its guard. A different guard alone must not cause that.
+    async fn is_recreated(
+        &self,
+        object: &PlannedObject,
+        live: &LiveGuard,
+        owner: &Owner,
+    ) -> Result<bool, ApiError> {
+        if !object.id.has_fixed_guard() || !object.may_be_recreated() {
+            return Ok(false);
+        }
+        let guarded = live.config.as_ref().map(|config| object.with_guard(config, &owner.label()));
+        match self.dry_run(object, &guarded.as_ref().unwrap_or(object).manifest(), true).await {
+            Err(error) if error.is_transient() => Err(error),
+            tried => Ok(tried.is_err_and(|error| immutable_field(&error).is_some())),
+        }
     }
 
     /// Examines all that a stop would delete. `covered` has the UIDs of the pods that are known to be guarded.
@@ -124,9 +140,10 @@ impl Cluster {
                         .gaps
                         .extend(doubt.map(|why| format!("{id} is not known to be guarded, because {why}")));
                 }
-            } else if let Some(entry) = inventory.get(id)
-                && let Some(live) = self.whole(id, &entry.version).await?
+            } else if (inventory.get(id).is_some() || id.is("batch", "Job"))
+                && let Some(live) = self.whole(id, "v1").await?
             {
+                // The Job of a CronJob keeps its template, and may start another pod.
                 census.add_workload(id, &live, owner);
             }
         }

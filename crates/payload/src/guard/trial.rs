@@ -37,6 +37,9 @@ pub enum TrialError {
     /// The pod did not start, or got no answer.
     #[error("{0}")]
     Failed(String),
+    /// Its node had no capacity, which says nothing about the guard.
+    #[error("its node had no capacity for it; retrying on the next node")]
+    NodeFull,
 }
 
 /// A pod that NetworkPolicies treat like those of a workload.
@@ -220,6 +223,9 @@ impl Cluster {
                 .whole(id, "v1")
                 .await?
                 .ok_or_else(|| TrialError::Failed("the pod was deleted".into()))?;
+            if text(&pod["status"]["reason"]).starts_with("OutOf") {
+                return Err(TrialError::NodeFull);
+            }
             if let Some(verdict) = verdict(&pod, Instant::now() >= deadline) {
                 return verdict.map_err(TrialError::Failed);
             }

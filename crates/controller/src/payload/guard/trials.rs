@@ -124,7 +124,9 @@ impl Trials {
                     trial.subject()
                 );
                 // One failure may be due to the node, so an earlier pass stands until the second.
-                if report.failed.insert(hash.clone(), message).is_some() {
+                if report.failed.insert(hash.clone(), message).is_some()
+                    && !matches!(error, TrialError::NodeFull)
+                {
                     report.status.verified.retain(|verified| verified != hash);
                 }
             }
