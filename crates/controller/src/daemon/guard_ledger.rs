@@ -17,6 +17,8 @@ const EXIT_MARGIN: Duration = Duration::from_millis(1250);
 const REPORT_DELAY: Duration = Duration::from_secs(3);
 /// However short the permits are, a kubelet may restart without losing its pods.
 const MIN_SILENCE: Duration = Duration::from_secs(15);
+/// For a working kubelet to notice a deletion: after an API outage its watch backs off for up to a minute.
+const WATCH_DELAY: Duration = Duration::from_secs(120);
 /// How long new pods avoid a lost node. Kubernetes taints it 50 s after the failure.
 pub(crate) const AVOID_NODE: Duration = Duration::from_secs(60);
 
@@ -48,6 +50,8 @@ pub(crate) struct Ledger {
     lost_nodes: BTreeMap<String, Instant>,
     /// The payload has been deleted, so no pod gets a permit.
     pub is_closed: bool,
+    /// The payload is being deleted, and is down until its last pod is gone.
+    pub is_stopping: bool,
 }
 
 /// What has to happen to a pod.
@@ -65,7 +69,13 @@ impl Ledger {
     /// `inherits`: the payload was here before this process joined.
     pub(crate) fn new(inherits: bool) -> Self {
         let inherited_until = (!inherits).then_some(Instant::ZERO);
-        Self { entries: BTreeMap::new(), inherited_until, lost_nodes: BTreeMap::new(), is_closed: false }
+        Self {
+            entries: BTreeMap::new(),
+            inherited_until,
+            lost_nodes: BTreeMap::new(),
+            is_closed: false,
+            is_stopping: false,
+        }
     }
 
     /// No other process of this member issues permits any more.
@@ -110,8 +120,8 @@ impl Ledger {
         if self.is_closed || entry.is_deleted || entry.pod.is_revoked || entry.pod.has_ended {
             return None;
         }
-        // A working kubelet would have killed it by now.
-        if entry.is_overdue(Instant::ZERO, now) {
+        // A stop must end even if the kubelet is down. Otherwise the pod may as well serve until the kubelet ends it.
+        if self.is_stopping && entry.is_overdue(Instant::ZERO, now) {
             return None;
         }
         let lease = lease().filter(|lease| lease.until > now)?;
@@ -183,8 +193,9 @@ impl Ledger {
             if entry.pod.is_revoked {
                 return Some(Removal::Delete);
             }
-            entry
-                .is_abandoned(silence, self.lost_nodes.contains_key(node), watching, now)
+            let deadline = if self.is_stopping { now } else { now - WATCH_DELAY };
+            let is_overdue = entry.is_overdue(watching, deadline);
+            (is_overdue || entry.is_abandoned(silence, self.lost_nodes.contains_key(node), watching, now))
                 .then_some(Removal::Revoke)
         };
         let due: Vec<_> =
@@ -236,11 +247,9 @@ impl Entry {
             let silence = if may_be_waiting { silence.max(START_TIMEOUT + MIN_SILENCE) } else { silence };
             // A Job may have completed while its kubelet was restarting, and must not run again for that.
             let may_have_completed = pod.may_complete && pod.terminating.is_none() && !pod.is_on_unready_node;
-            return (quiet_for >= silence && !may_have_completed) || self.is_overdue(watching, now);
+            return quiet_for >= silence && !may_have_completed;
         }
-        let is_overdue = self.is_overdue(watching, now);
-        quiet_for >= REPORT_DELAY
-            && (is_overdue || (is_node_lost && (!pod.is_pinned || pod.terminating.is_some())))
+        quiet_for >= REPORT_DELAY && is_node_lost && (!pod.is_pinned || pod.terminating.is_some())
     }
 }
 

@@ -117,10 +117,21 @@ fn a_forced_deletion_proves_nothing() {
 fn a_pod_that_fails_to_terminate_loses_its_permits_but_not_its_node() {
     let stuck = GuardedPod { terminating: Some(30), ..pod() };
     let mut ledger = permitted(stuck.clone());
+    ledger.is_stopping = true;
     assert_eq!((request(&mut ledger, 44), request(&mut ledger, 45)), (Some(PERMIT), None));
     ledger.observe(GuardedPod { is_revoked: true, ..stuck }, false, at(45));
     assert_eq!(first_removal(&mut ledger, 0), Some((64, Removal::Delete)));
     assert_eq!(ledger.lost_nodes(), [""; 0]);
     ledger.observe(GuardedPod { is_revoked: true, terminating: Some(0), ..pod() }, false, at(65));
     assert_eq!(first_removal(&mut ledger, 65), None, "it waits for a finalizer");
+}
+
+#[test]
+fn an_evicted_pod_waits_for_a_kubelet_that_is_late() {
+    let evicted = GuardedPod { terminating: Some(5), ..pod() };
+    assert_eq!(request(&mut permitted(evicted.clone()), 100), Some(PERMIT));
+    let mut ledger = permitted(GuardedPod { is_running: false, ..evicted });
+    assert_eq!(first_removal(&mut ledger, 0), Some((140, Removal::Revoke)));
+    ledger.is_stopping = true;
+    assert_eq!(first_removal(&mut ledger, 0), Some((20, Removal::Revoke)));
 }

@@ -56,6 +56,7 @@ pub(super) async fn run(steps: &Steps, targets: &watch::Receiver<Target>) {
             if another_leads || steps.node.pod_lease().is_some_and(|lease| lease.is_exclusive) {
                 ledger.exclusive(permit, now);
             }
+            ledger.is_stopping = matches!(snapshot.directive, Directive::Stop { .. } | Directive::Absent);
             ledger.expire(now);
             let purpose = match snapshot.directive {
                 Directive::Run { .. } if !is_suspended => Purpose::Prune,
