@@ -62,7 +62,8 @@ async fn refuse_members(clusters: &[Cluster], outcome: &str) -> Result<(), Stop>
             {
                 guarded.push(format!(
                     "\n{}: {name} uses the guard, so its pods stop without the daemon.\nTo keep the payload, \
-                     first set spec.election.guard to false, and wait until status.guard is gone.",
+                     first set spec.election.guard to false, and wait until status.guard is gone. \
+                     `flagship unprotect` does both.",
                     cluster.context
                 ));
             }

@@ -1,6 +1,6 @@
 //! The Guarded condition: whether the payload's pods stop themselves when the lease runs out.
 
-use flagship_k8s_api::{ConditionType, GuardStatus};
+use flagship_k8s_api::{ConditionType, GUARD_LABEL, GuardStatus};
 use flagship_node::{Snapshot, State};
 
 use crate::api::lists::{clauses, names};
@@ -22,7 +22,7 @@ pub(crate) fn guarded(view: &View<'_>) -> Option<Condition> {
         ));
     };
     if !settings.guard {
-        return Some(Condition::new(which, false, "Removing", removal(report)));
+        return Some(Condition::new(which, false, "Removing", removal(report, view.commands.namespace)));
     }
     let runs = view.leads() || !view.progress.inventory.is_empty();
     let mut gaps = Vec::from_iter(report.blocker.clone());
@@ -70,7 +70,7 @@ pub(crate) fn count(status: &GuardStatus) -> String {
 }
 
 /// What the removal of the guard waits for.
-pub(crate) fn removal(report: &GuardReport) -> String {
+fn removal(report: &GuardReport, namespace: &str) -> String {
     let workloads =
         report.census.as_ref().map(|census| census.guarded_workloads.as_slice()).unwrap_or_default();
     let workloads = if workloads.is_empty() {
@@ -80,7 +80,8 @@ pub(crate) fn removal(report: &GuardReport) -> String {
     };
     format!(
         "the guard is being removed, but {}{workloads}. Wait for the rollout and for running Jobs. Restart any pod that \
-         is not replaced automatically, and delete any workload that is no longer in the payload",
+         is not replaced automatically (kubectl get pods -n {namespace} -l {GUARD_LABEL}), and delete \
+         any workload that is no longer in the payload",
         count(&report.status)
     )
 }
