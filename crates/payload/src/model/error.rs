@@ -76,6 +76,17 @@ const MAX_MESSAGE_CHARS: usize = 600;
 /// How an API server begins to say that an applied object has a field its schema does not know.
 pub(crate) const UNTYPED: &str = "failed to create typed patch object";
 
+/// Cuts out the middle: the API server quotes a whole pod template before it says that the field is immutable.
+fn shortened(message: &str) -> String {
+    const TAIL: usize = 40;
+    let length = message.chars().count();
+    if length <= MAX_MESSAGE_CHARS {
+        return message.into();
+    }
+    let head = message.chars().take(MAX_MESSAGE_CHARS - TAIL - 1);
+    head.chain(['…']).chain(message.chars().skip(length - TAIL)).collect()
+}
+
 impl ApiError {
     pub(crate) fn from_kube(verb: Verb, what: String, error: &kube::Error) -> Self {
         let kube::Error::Api(status) = error else {
@@ -96,7 +107,7 @@ impl ApiError {
             }
             _ => "",
         };
-        let message = status.message.chars().take(MAX_MESSAGE_CHARS).collect();
+        let message = shortened(&status.message);
         Self::Refused { verb, what, code: status.code, reason: status.reason.clone(), message, hint }
     }
 
