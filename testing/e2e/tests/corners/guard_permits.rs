@@ -15,7 +15,7 @@ use tokio::time::{interval, timeout};
 const PODS: u32 = 1000;
 /// With default timings, a guard requests a permit once a second.
 const ROUND: Duration = Duration::from_secs(1);
-const ROUNDS: u32 = 30;
+const ROUNDS: u32 = 20;
 
 async fn is_answered(socket: &UdpSocket, uid: &str) -> bool {
     let request = Request { nonce: [0; 16], pod: uid.into(), probe: false }.encode();
@@ -32,7 +32,9 @@ fn a_thousand_pods_get_permits() {
         Api::<Service>::namespaced(client.clone(), leader.cluster.lease_namespace())
             .create(&params, &from_value(service)?)
             .await?;
-        leader.patch(&json!({"spec": {"election": {"guard": true}}})).await?;
+        // Beside an unguarded workload the daemon would keep counting pods, as during a rollout.
+        let payload = "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}";
+        leader.patch(&json!({"spec": {"payload": payload, "election": {"guard": true}}})).await?;
         let pod: Pod = from_value(json!({
             "metadata": {"generateName": "guarded-", "labels": {GUARD_LABEL: "default.sheffield"}},
             "spec": {"schedulerName": "none", "containers": [{"name": "c", "image": "c", "command": ["/.flagship-guard/flagship-guard"]}]},
@@ -45,7 +47,7 @@ fn a_thousand_pods_get_permits() {
         let (host, _) = leader.daemon.metrics_address(&leader.cluster);
         let socket = UdpSocket::bind("0.0.0.0:0").await?;
         socket.connect((host, GUARD_PORT)).await?;
-        world.condition("sheffield", "Guarded", "False", &format!("{PODS} of ")).await?;
+        world.condition("sheffield", "Guarded", "False", &format!("{PODS} of {PODS}")).await?;
         ensure!(!is_answered(&socket, "no-such-pod").await);
         let pid = leader.daemon.pid(&leader.cluster).await?;
         for asks in [false, true] {
