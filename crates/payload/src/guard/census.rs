@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::{GUARD_EXEMPT_ANNOTATION, MULTICLUSTER_LABEL};
-use kube::core::ObjectMeta;
+use flagship_k8s_api::{APPLIED_ANNOTATION, GUARD_EXEMPT_ANNOTATION, MULTICLUSTER_LABEL};
+use kube::core::{DynamicObject, ObjectMeta};
 use serde_json::Value;
 
 use crate::apply::check::immutable_field;
+use crate::apply::ignored_fields::ignore_fields;
 use crate::client::cluster::{Cluster, concurrently};
 use crate::dependents::running::Parent;
 use crate::integrations::is_parent_kind;
@@ -14,7 +15,7 @@ use crate::inventory::entries::Inventory;
 use crate::model::error::ApiError;
 use crate::model::guard::{GuardConfig, applications, is_wrapped, obstacles};
 use crate::model::json::{condition, is_finished, text};
-use crate::model::object::{ObjectId, label, metadata_of};
+use crate::model::object::{ObjectId, annotation, label, metadata_of};
 use crate::model::owner::Owner;
 use crate::model::pod_template::{pod_template, template_path};
 use crate::plan::object::PlannedObject;
@@ -81,8 +82,8 @@ impl Cluster {
             let Some(live) = live.filter(|live| live.metadata.deletion_timestamp.is_none()) else {
                 return Ok(None);
             };
-            let guard = LiveGuard::of(&object.id, &serde_json::to_value(live).unwrap_or_default(), owner);
-            let is_recreated = self.is_recreated(object, &guard, owner).await?;
+            let guard = LiveGuard::of(&object.id, &serde_json::to_value(&live).unwrap_or_default(), owner);
+            let is_recreated = self.is_recreated(object, &live, &guard, owner).await?;
             Ok((!is_recreated).then(|| (object.id.clone(), guard)))
         });
         concurrently(reads.collect()).await.into_iter().filter_map(Result::transpose).collect()
@@ -92,14 +93,20 @@ impl Cluster {
     async fn is_recreated(
         &self,
         object: &PlannedObject,
-        live: &LiveGuard,
+        live: &DynamicObject,
+        guard: &LiveGuard,
         owner: &Owner,
     ) -> Result<bool, ApiError> {
-        if !object.id.has_fixed_guard() || !object.may_be_recreated() {
+        // A failed dry run holds up the whole plan, so only an edit gets one.
+        let is_edited = annotation(&live.metadata, APPLIED_ANNOTATION) != Some(object.hash());
+        if !is_edited || guard.is_kept || !object.id.has_fixed_guard() || !object.may_be_recreated() {
             return Ok(false);
         }
-        let guarded = live.config.as_ref().map(|config| object.with_guard(config, &owner.label()));
-        match self.dry_run(object, &guarded.as_ref().unwrap_or(object).manifest(), true).await {
+        let guarded = guard.config.as_ref().map(|config| object.with_guard(config, &owner.label()));
+        let mut body = guarded.as_ref().unwrap_or(object).manifest();
+        // As in the apply: without its assigned fields, an export would seem to change immutable ones.
+        ignore_fields(object, live, &mut body, false);
+        match self.dry_run(object, &body, true).await {
             Err(error) if error.is_transient() => Err(error),
             tried => Ok(tried.is_err_and(|error| immutable_field(&error).is_some())),
         }
