@@ -2,9 +2,12 @@ use serde_json::{Value, json};
 
 use super::census::Census;
 use super::pod::GuardedPod;
-use super::trial::verdict;
+use super::trial::{is_node_full, verdict};
+use crate::apply::check::immutable_field;
+use crate::model::error::ApiError;
 use crate::model::guard::{GuardConfig, allow_permits, inject, obstacles, strip};
 use crate::model::object::ObjectId;
+use crate::model::observer::Verb;
 
 fn template() -> Value {
     json!({
@@ -137,4 +140,21 @@ fn a_trial_is_judged_by_its_container() {
     let pulling = pod(json!({"waiting": {"reason": "ImagePullBackOff"}}));
     assert_eq!(verdict(&pulling, false), None);
     assert_eq!(verdict(&pulling, true), Some(Err("pod t: ImagePullBackOff".into())));
+}
+
+#[test]
+fn a_full_node_is_recognized_by_the_kubelets_reason() {
+    for (reason, is_full) in [("OutOfcpu", true), ("OutOfpods", true), ("DeadlineExceeded", false)] {
+        let pod = json!({"status": {"phase": "Failed", "reason": reason}});
+        assert_eq!(is_node_full(&pod), is_full, "{reason}");
+    }
+}
+
+#[test]
+fn a_refusal_that_quotes_a_long_template_names_the_immutable_field() {
+    let quoted = "é".repeat(2000);
+    let message = format!("Job.batch once is invalid: spec.template: {quoted}: field is immutable");
+    let status = kube::core::Status::failure(&message, "Invalid").with_code(422);
+    let error = ApiError::from_kube(Verb::DryRun, "Job shop/once".into(), &kube::Error::Api(status.boxed()));
+    assert_eq!(immutable_field(&error).as_deref(), Some("spec.template"));
 }

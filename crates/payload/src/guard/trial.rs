@@ -223,7 +223,7 @@ impl Cluster {
                 .whole(id, "v1")
                 .await?
                 .ok_or_else(|| TrialError::Failed("the pod was deleted".into()))?;
-            if text(&pod["status"]["reason"]).starts_with("OutOf") {
+            if is_node_full(&pod) {
                 return Err(TrialError::NodeFull);
             }
             if let Some(verdict) = verdict(&pod, Instant::now() >= deadline) {
@@ -245,6 +245,11 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// Whether the kubelet rejected the pod for lack of a resource.
+pub(super) fn is_node_full(pod: &Value) -> bool {
+    text(&pod["status"]["reason"]).starts_with("OutOf")
 }
 
 /// `None` while it runs. The container decides, because an injected sidecar may keep the pod from ending.

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
+use super::state::GuardReport;
 use crate::payload::progress::Target;
 use crate::payload::step::Steps;
 use crate::payload::stops::spread;
@@ -118,18 +119,7 @@ impl Trials {
             Err(TrialError::Api(error)) if error.is_transient() => {
                 debug!(%error, "cannot run a trial pod; retrying");
             }
-            Err(error) => {
-                let message = format!(
-                    "the guard is not added to {}, because a trial pod failed: {error}",
-                    trial.subject()
-                );
-                // One failure may be due to the node, so an earlier pass stands until the second.
-                if report.failed.insert(hash.clone(), message).is_some()
-                    && !matches!(error, TrialError::NodeFull)
-                {
-                    report.status.verified.retain(|verified| verified != hash);
-                }
-            }
+            Err(error) => record_failure(report, trial, &error),
         });
     }
 
@@ -147,6 +137,19 @@ impl Trials {
     }
 }
 
+fn record_failure(report: &mut GuardReport, trial: &GuardTrial, error: &TrialError) {
+    // A full node says nothing about the guard, so it does not count against an earlier pass.
+    if matches!(error, TrialError::NodeFull) && report.status.verified.contains(&trial.hash) {
+        return;
+    }
+    let message =
+        format!("the guard is not added to {}, because a trial pod failed: {error}", trial.subject());
+    // One failure may be due to the node, so an earlier pass stands until the second.
+    if report.failed.insert(trial.hash.clone(), message).is_some() {
+        report.status.verified.retain(|verified| *verified != trial.hash);
+    }
+}
+
 fn summarize(steps: &Steps, plan: &Plan) {
     steps.report_guard(|report| {
         let mut gaps: Vec<_> =
@@ -156,4 +159,30 @@ fn summarize(steps: &Steps, plan: &Plan) {
         }
         report.untried = Some(gaps);
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use flagship_payload::GuardConfig;
+
+    use super::*;
+
+    #[test]
+    fn a_full_node_does_not_count_against_an_earlier_pass() {
+        let config =
+            GuardConfig { image: "flagship:1".into(), address: "10.96.0.9:9991".into(), key: "ab".into() };
+        let trial = GuardTrial::of_operators("shop", &config);
+        let mut report = GuardReport { config: Some(Ok(config)), ..GuardReport::default() };
+        report.status.verified.push(trial.hash.clone());
+        let mut gap_after = |error: &TrialError| {
+            record_failure(&mut report, &trial, error);
+            report.proven_for_operators("shop").err()
+        };
+        let (full, silent) = (TrialError::NodeFull, TrialError::Failed("no answer".into()));
+        for error in [&full, &full, &silent, &full] {
+            assert_eq!(gap_after(error), None, "{error}");
+        }
+        assert!(gap_after(&silent).is_some_and(|gap| gap.message.contains("no answer")));
+        assert!(gap_after(&full).is_some_and(|gap| gap.message.contains("no capacity")));
+    }
 }
