@@ -30,17 +30,15 @@ impl Steps {
     /// The plan as the leader applies it.
     pub(crate) async fn with_guards(&self, plan: Plan, target: &Target) -> Result<Plan, ApiError> {
         let is_wanted = target.settings.guard;
-        let objects = match is_wanted {
-            true => plan.workloads_to_guard().chain(plan.resources_to_guard()).collect(),
-            false => plan.objects().iter().filter(|object| object.id.has_fixed_guard()).collect(),
-        };
-        let mut live = Live::new();
-        match self.cluster.live_guards(&self.owner, objects).await {
-            Ok(found) => live = found,
-            // The apply reports it for that object, and goes on with the others.
-            Err(error) if !is_wanted && !error.is_transient() => {}
-            Err(error) => return Err(error),
+        if is_wanted || self.progress.borrow().guard.is_some() {
+            *self.guard.unguarded() = None;
         }
+        let live = if is_wanted {
+            let objects = plan.workloads_to_guard().chain(plan.resources_to_guard()).collect();
+            self.cluster.live_guards(&self.owner, objects).await?
+        } else {
+            self.leftover_guards(&plan).await?
+        };
         if is_wanted || live.values().any(|live| live.config.is_some() && !live.is_finished) {
             self.use_guard();
         }
@@ -64,6 +62,25 @@ impl Steps {
         }
         let plan = plan.with_guards(&guards);
         Ok(if self.progress.borrow().guard.is_some() { plan.allowing_permits() } else { plan })
+    }
+
+    /// Reads the objects that keep their guard after it is turned off. Each process must do so once: a finished Job's
+    /// guard outlasts `status.guard`, and a plan without it could run the Job again.
+    async fn leftover_guards(&self, plan: &Plan) -> Result<Live, ApiError> {
+        let objects: Vec<_> =
+            plan.objects().iter().filter(|object| object.id.has_fixed_guard()).cloned().collect();
+        if self.guard.unguarded().as_ref() == Some(&objects) {
+            return Ok(Live::new());
+        }
+        let live = match self.cluster.live_guards(&self.owner, objects.iter().collect()).await {
+            // The apply reports it for that object, and goes on with the others.
+            Err(error) if !error.is_transient() => return Ok(Live::new()),
+            live => live?,
+        };
+        let mut unguarded = self.guard.unguarded();
+        let is_unused = unguarded.is_some() && live.values().all(|live| live.config.is_none());
+        *unguarded = is_unused.then_some(objects);
+        Ok(live)
     }
 
     async fn await_trials(&self, plan: &Plan, live: &Live) {

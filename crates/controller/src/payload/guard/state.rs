@@ -1,7 +1,7 @@
 //! What the guard's tasks share with each other, and with the status.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flagship_k8s_api::GuardStatus;
@@ -112,6 +112,7 @@ pub(crate) struct Guard {
     pub replan: Notify,
     /// The leader's plan needs a trial that has not run.
     pub trial_needed: Notify,
+    unguarded: Mutex<Option<Vec<PlannedObject>>>,
 }
 
 impl Guard {
@@ -122,6 +123,12 @@ impl Guard {
             watched: watch::Sender::new(false),
             replan: Notify::new(),
             trial_needed: Notify::new(),
+            unguarded: Mutex::new(Some(Vec::new())),
         }
+    }
+
+    /// The objects that the last plan read without finding a guard. `None` once a plan has wanted or found one.
+    pub(super) fn unguarded(&self) -> MutexGuard<'_, Option<Vec<PlannedObject>>> {
+        self.unguarded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
