@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use flagship_node::{Command, Directive, ElectionInput, ResignReason, boot_now};
 use flagship_payload::GuardedPod;
-use flagship_types::{FleetConfig, Purpose};
+use flagship_types::Purpose;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use super::state::current_permit;
 use crate::api::happenings::Happening;
-use crate::daemon::guard_ledger::{AVOID_NODE, Removal, with_margin};
+use crate::daemon::guard_ledger::{AVOID_NODE, Removal};
 use crate::payload::progress::Target;
 use crate::payload::step::Steps;
 
@@ -32,12 +31,11 @@ type Claims = BTreeMap<(String, String), Instant>;
 pub(super) async fn run(steps: &Steps, targets: &watch::Receiver<Target>) {
     let mut ticks = steps.context.ticks(TICK);
     let (mut watching, mut claims, mut next_handover) = (boot_now(), Claims::new(), Instant::now());
-    let mut shortened = None;
     loop {
         let before = boot_now();
         ticks.tick().await;
         let (now, snapshot) = (boot_now(), steps.node.snapshot());
-        let permit = longest_permit(steps, &snapshot.config, &mut shortened);
+        let permit = steps.longest_permit(&snapshot.config);
         // Without the API server no kubelet can report, so silence says nothing.
         if now.since(before) > MAX_GAP
             || steps.replica_lease.held_until().is_none()
@@ -84,25 +82,6 @@ pub(super) async fn run(steps: &Steps, targets: &watch::Receiver<Target>) {
             hand_over(steps, &namespace, &name).await;
         }
     }
-}
-
-/// Keeps `status.guard.permitSeconds` current (E147). `shortened` is the length in use, and since when.
-fn longest_permit(
-    steps: &Steps,
-    config: &FleetConfig,
-    shortened: &mut Option<(Duration, Instant)>,
-) -> Duration {
-    let (current, report) = (current_permit(config), steps.guard_report());
-    let mut longest = report.longest_permit(config);
-    shortened.take_if(|(length, _)| *length != current);
-    if shortened.get_or_insert((current, Instant::now())).1.elapsed() >= with_margin(longest) {
-        longest = current;
-    }
-    let seconds = longest.as_secs().try_into().unwrap_or(i64::MAX);
-    if report.status.permit_seconds != seconds {
-        steps.report_guard(|report| report.status.permit_seconds = seconds);
-    }
-    longest
 }
 
 /// Returns the pod if it had been running on a lost node, and is now deleted.

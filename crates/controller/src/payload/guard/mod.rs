@@ -4,6 +4,7 @@ mod census;
 mod endpoint;
 mod injection;
 mod lost_nodes;
+mod permit_length;
 mod pods;
 pub(crate) mod state;
 pub(crate) mod task;

@@ -117,7 +117,7 @@ impl Steps {
     /// Waits until the permits of the previous process have ended, unless a successor has already waited for that (E144).
     pub(crate) async fn await_inherited_permits(&self) {
         let snapshot = self.node.snapshot();
-        let permit = self.guard_report().longest_permit(&snapshot.config);
+        let permit = self.longest_permit(&snapshot.config);
         let left = self.guard.account.ledger().inherited_for(permit, self.guard.joined, boot_now());
         let is_last_leader = snapshot.leader.as_ref().is_none_or(|leader| *leader == snapshot.member);
         if self.progress.borrow().guard.is_some() && is_last_leader && !left.is_zero() {
