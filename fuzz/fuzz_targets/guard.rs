@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use ed25519_compact::{KeyPair, Seed};
-use flagship_guard::{Answer, Request};
+use flagship_guard::{Answer, Referral, Request};
 use libfuzzer_sys::fuzz_target;
 
 const ANSWER: Answer = Answer { valid_for: Duration::from_secs(17), notice: Duration::from_secs(3) };
@@ -26,7 +26,11 @@ fuzz_target!(|bytes: &[u8]| {
         packet.iter_mut().rev().zip(bytes).for_each(|(byte, mask)| *byte ^= mask);
         packet
     };
-    for packet in [bytes.to_vec(), changed(request), changed(answer)] {
+    let referral = [&Referral::default().encode(request), bytes].concat();
+    for packet in [bytes.to_vec(), changed(request), changed(answer), referral] {
+        if let Ok(decoded) = Referral::decode(&packet, request) {
+            assert_eq!(decoded.encode(request), packet);
+        }
         if let Ok(decoded) = Request::decode(&packet) {
             assert_eq!(decoded.encode(), packet);
             assert!(ANSWER.encode(&packet, |_| [0; 64]).len() <= packet.len());

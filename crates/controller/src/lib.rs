@@ -57,6 +57,7 @@ mod daemon {
     pub(crate) mod failbacks;
     pub(crate) mod guard_issuer;
     pub(crate) mod guard_ledger;
+    pub(crate) mod guard_referrals;
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;

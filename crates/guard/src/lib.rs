@@ -6,7 +6,7 @@ mod machine;
 mod packet;
 
 pub use machine::{Machine, Output, RETRY_INTERVAL, START_TIMEOUT};
-pub use packet::{Answer, DecodeError, MAX_PACKET, Request};
+pub use packet::{Answer, DecodeError, MAX_PACKET, Referral, Request};
 
 /// The exit code of a container that got no permit, or whose permit was not renewed.
 pub const EXIT_NO_PERMIT: u8 = 88;

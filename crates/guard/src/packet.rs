@@ -1,18 +1,21 @@
-//! The two datagrams. Their bytes are frozen, because a running guard is never upgraded.
+//! The datagrams. Their bytes are frozen, because a running guard is never upgraded.
 
+use std::net::IpAddr;
 use std::{fmt, time::Duration};
 
 use ed25519_compact::{PublicKey, Signature};
 
-/// The size for a receive buffer. It exceeds both packets, so that an oversized datagram is not cut to a valid one.
+/// The size for a receive buffer. It exceeds all packets, so that an oversized datagram is not cut to a valid one.
 pub const MAX_PACKET: usize = 128;
 
 // Magic, version, kind.
 const REQUEST_HEADER: &[u8] = b"FLGD\x01\x01";
 const ANSWER_HEADER: &[u8] = b"FLGD\x01\x02";
-/// No smaller than an answer, so that the daemon cannot amplify traffic.
+const REFERRAL_HEADER: &[u8] = b"FLGD\x01\x03";
+/// No smaller than either reply, so that the daemon does not amplify traffic. Only a pod with a permit gets both.
 const REQUEST_LEN: usize = 96;
 const MAX_POD: usize = 64;
+const MAX_REPLICAS: usize = 4;
 
 /// Why a datagram was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,6 +119,38 @@ impl Answer {
             .map_err(|_| DecodeError::Signature)?;
         let duration = |millis| Duration::from_millis(u32::from_be_bytes(millis).into());
         Ok(Self { valid_for: duration(valid_for), notice: duration(notice) })
+    }
+}
+
+/// Where else to ask, if the Service does not route to the active replica. It permits nothing, so it is not signed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Referral {
+    /// The pod IPs of the daemon's replicas. Only the first four are sent.
+    pub replicas: Vec<IpAddr>,
+}
+
+impl Referral {
+    /// The datagram that replies to the datagram `request`.
+    pub fn encode(&self, request: &[u8]) -> Vec<u8> {
+        let mut bytes = [REFERRAL_HEADER, nonce_of(request).unwrap_or(&[0; 16])].concat();
+        bytes.extend(self.replicas.iter().take(MAX_REPLICAS).flat_map(|ip| match ip {
+            IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
+            IpAddr::V6(ip) => ip.octets(),
+        }));
+        bytes
+    }
+
+    /// Accepts only a reply to the datagram `request`, with at least one address.
+    pub fn decode(bytes: &[u8], request: &[u8]) -> Result<Self, DecodeError> {
+        let fields = bytes.strip_prefix(REFERRAL_HEADER).map(<[u8]>::as_chunks::<16>);
+        let Some(([nonce, replicas @ ..], [])) = fields else { return Err(DecodeError::Malformed) };
+        if !(1..=MAX_REPLICAS).contains(&replicas.len()) {
+            return Err(DecodeError::Malformed);
+        }
+        if nonce_of(request) != Some(nonce) {
+            return Err(DecodeError::OtherRequest);
+        }
+        Ok(Self { replicas: replicas.iter().map(|ip| IpAddr::from(*ip).to_canonical()).collect() })
     }
 }
 

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use crate::daemon::guard_ledger::Ledger;
+use crate::daemon::guard_referrals::Referrals;
 use crate::daemon::planted::{self, PlantedBug};
 use crate::daemon::ports::GuardSocket;
 use crate::daemon::tasks::AbortOnDrop;
@@ -26,6 +27,8 @@ type Accounts = Arc<Mutex<Vec<Weak<Account>>>>;
 pub(crate) struct Issuer {
     accounts: Accounts,
     pub serving: OnceCell<Serving>,
+    /// In a standby replica, one member at a time tries to start it.
+    pub standby_turn: tokio::sync::Mutex<()>,
     /// What new pods are given, and when that was read.
     pub config: tokio::sync::Mutex<Option<(GuardConfig, Instant)>>,
 }
@@ -66,7 +69,12 @@ impl Issuer {
         account
     }
 
-    pub(crate) fn serve(&self, socket: Box<dyn GuardSocket>, key: Ed25519KeyPair) -> AbortOnDrop {
+    pub(crate) fn serve(
+        &self,
+        socket: Box<dyn GuardSocket>,
+        key: Ed25519KeyPair,
+        referrals: Referrals,
+    ) -> AbortOnDrop {
         let accounts = Arc::clone(&self.accounts);
         AbortOnDrop(tokio::spawn(async move {
             let mut buffer = [0; MAX_PACKET];
@@ -80,7 +88,14 @@ impl Issuer {
                     }
                 };
                 let request = buffer.get(..length).unwrap_or_default();
-                if let Some(answer) = answer(&accounts, request) {
+                let Ok(decoded) = Request::decode(request) else { continue };
+                // First, because a guard forgets its request when the answer arrives.
+                if !decoded.probe
+                    && let Some(referral) = referrals.reply_to(request)
+                {
+                    socket.reply(&referral, sender);
+                }
+                if let Some(answer) = answer(&accounts, &decoded) {
                     let sign = |message: &[u8]| key.sign(message).as_ref().try_into().unwrap_or([0; 64]);
                     socket.reply(&answer.encode(request, sign), sender);
                 }
@@ -89,8 +104,7 @@ impl Issuer {
     }
 }
 
-fn answer(accounts: &Accounts, request: &[u8]) -> Option<Answer> {
-    let request = Request::decode(request).ok()?;
+fn answer(accounts: &Accounts, request: &Request) -> Option<Answer> {
     if request.probe {
         return Some(Answer::default());
     }

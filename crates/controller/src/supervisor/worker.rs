@@ -27,6 +27,7 @@ use crate::member::fallback;
 use crate::member::farewell::RunsAgain;
 use crate::member::session::{RETRY, Session};
 use crate::member::{pivot, standby_trial, vanished};
+use crate::payload::guard::endpoint;
 use crate::replica::lease::{Holder, ReplicaLease};
 use crate::replica::replicas::Replicas;
 use crate::replica::standby_lease;
@@ -105,6 +106,7 @@ impl Worker {
                 () = self.context.shutdown.cancelled() => return standby_lease::make_room(self.standby_lease(&caller)).await,
                 waiting = self.acquire_if_able(&mut lease, &caller) => waiting,
                 never = self.see_epochs(&recall) => match never {},
+                never = Box::pin(endpoint::stand_by(&self.context, self.object.clone())) => match never {},
             };
             let (held, relieves) = (lease.watch(), lease.elsewhere().borrow().is_some());
             let (lost_out, lost) = watch::channel(None);

@@ -54,6 +54,16 @@ fn retries_use_new_ports_and_a_late_answer_selects_its_port() {
 }
 
 #[test]
+fn referrals_lead_to_a_replica_that_the_service_does_not_route_to() {
+    let pod = Pod::installed();
+    let [hung, standby, active] = ["127.0.0.2", "127.0.0.3", "127.0.0.4"].map(|ip| pod.replica(ip));
+    let container = pod.sh("exit 7");
+    pod.refer_to(&[&standby, &hung]);
+    standby.refer_to(&[&hung, &active]);
+    assert_eq!(active.finish(container), 7);
+}
+
+#[test]
 fn the_application_starts_as_it_would_unguarded() {
     let pod = Pod::installed();
     for command in [

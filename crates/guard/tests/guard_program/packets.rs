@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use flagship_guard::{Answer, DecodeError, MAX_PACKET, Request};
+use flagship_guard::{Answer, DecodeError, MAX_PACKET, Referral, Request};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
@@ -21,6 +21,22 @@ fn the_bytes_are_frozen() {
     assert_eq!(hex(&answer[30..62]), "192dbee6caebed5bd3aa34b4a1df33536b90f082e6c2c7d79d41e6c168f1441e");
     assert_eq!(hex(&answer[62..]), "88a6edaa0f12ab4db090299bb05c8fc5e8bc4e3bfe333aef9d8c8d44aafa9405");
     assert!(answer.len() <= asked.len() && asked.len() < MAX_PACKET);
+}
+
+#[test]
+fn a_referral_is_frozen_small_and_tied_to_its_request() {
+    let asked = request("a").encode();
+    let referral = Referral { replicas: vec!["10.0.0.7".parse().unwrap(), "fd00::1".parse().unwrap()] };
+    let bytes = referral.encode(&asked);
+    assert_eq!(&bytes[..22], b"FLGD\x01\x030123456789abcdef");
+    assert_eq!(hex(&bytes[22..]), "00000000000000000000ffff0a000007fd000000000000000000000000000001");
+    assert!(Referral { replicas: referral.replicas.repeat(9) }.encode(&asked).len() <= asked.len());
+    assert_eq!(Referral::decode(&bytes, &asked), Ok(referral));
+    let other = Request { nonce: [0; 16], ..request("a") }.encode();
+    assert_eq!(Referral::decode(&bytes, &other), Err(DecodeError::OtherRequest));
+    for length in [0, 6, 22, 37, 53] {
+        assert_eq!(Referral::decode(&bytes[..length], &asked), Err(DecodeError::Malformed));
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use flagship_guard::{Answer, MAX_PACKET};
+use flagship_guard::{Answer, MAX_PACKET, Referral};
 use tempfile::TempDir;
 
 use crate::{hex, keys, ms, permit, signed};
@@ -84,6 +84,17 @@ impl Pod {
 
     pub(crate) fn answer(&self, (request, from): &Asked, answer: Answer, key: u8) {
         self.socket.send_to(&signed(answer, request, key), from).unwrap();
+    }
+
+    /// Another replica of the daemon: the same port on another loopback address.
+    pub(crate) fn replica(&self, ip: &str) -> Self {
+        Self::on(UdpSocket::bind((ip, self.socket.local_addr().unwrap().port())).unwrap())
+    }
+
+    pub(crate) fn refer_to(&self, replicas: &[&Self]) {
+        let (request, from) = self.next_request();
+        let replicas = replicas.iter().map(|replica| replica.socket.local_addr().unwrap().ip()).collect();
+        self.socket.send_to(&Referral { replicas }.encode(&request), from).unwrap();
     }
 
     pub(crate) fn serve_until<T>(&self, answer: Answer, mut check: impl FnMut() -> Option<T>) -> T {

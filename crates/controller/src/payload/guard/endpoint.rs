@@ -1,19 +1,27 @@
 //! Starts the issuer, and finds what a guard needs to reach it: the Service, the key and the daemon's own image.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
-use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME, GUARD_PORT};
+use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME, GUARD_PORT, MultiCluster};
 use flagship_payload::GuardConfig;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use kube::Api;
 use kube::api::{ListParams, ObjectMeta, PostParams};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
-use crate::api::request::{CallError, Verb};
+use crate::api::request::{CallError, Caller, Verb};
+use crate::daemon::context::Context;
 use crate::daemon::guard_issuer::Serving;
+use crate::daemon::guard_referrals::{GuardService, Referrals};
+use crate::daemon::tasks::until;
 use crate::payload::step::Steps;
 
 /// How soon a recreated Service or a deleted Secret is noticed.
@@ -52,6 +60,38 @@ pub(super) async fn keep(steps: &Steps) {
     }
 }
 
+/// Starts the issuer in a replica that waits for a guarded member, so it can refer guards to the other replicas (E148).
+pub(crate) async fn stand_by(
+    context: &Context,
+    mut object: watch::Receiver<Arc<MultiCluster>>,
+) -> Infallible {
+    // Replicas outside of pods may share a host, where the active one needs the port.
+    let (Some(namespace), Some(_)) = (&context.options.lease_namespace, &context.options.node) else {
+        return pending().await;
+    };
+    let caller = Caller::new(Arc::clone(&context.observer));
+    let start = || async {
+        let (service, seed) =
+            tokio::try_join!(service(context, &caller, namespace), read_seed(context, &caller, namespace))?;
+        // Only the active replica knows the key to recreate it with.
+        let seed = seed.ok_or_else(|| Error::Unusable(format!("Secret {GUARD_KEY_SECRET} is missing")))?;
+        context.issuer.serving.get_or_try_init(|| serve(context, namespace, &service, seed)).await.map(drop)
+    };
+    loop {
+        until(&mut object, |object| object.status.as_ref().is_some_and(|status| status.guard.is_some()))
+            .await;
+        let _turn = context.issuer.standby_turn.lock().await;
+        if context.issuer.serving.initialized() {
+            break;
+        }
+        if let Err(error) = start().await {
+            debug!(%error, "this standby replica cannot answer guards yet");
+            sleep(AFTER_REFUSAL).await;
+        }
+    }
+    pending().await
+}
+
 async fn config(steps: &Steps) -> Result<GuardConfig, Error> {
     let issuer = &steps.context.issuer;
     let mut cached = issuer.config.lock().await;
@@ -59,15 +99,16 @@ async fn config(steps: &Steps) -> Result<GuardConfig, Error> {
         return Ok(config.clone());
     }
     let namespace = steps.context.options.lease_namespace.as_deref().ok_or_else(outside)?;
-    let (ip, seed) = tokio::try_join!(service_ip(steps, namespace), stored_seed(steps, namespace))?;
-    let serving = issuer.serving.get_or_try_init(|| serve(steps, ip, seed)).await?;
+    let (service, seed) =
+        tokio::try_join!(service(&steps.context, &steps.caller, namespace), stored_seed(steps, namespace))?;
+    let serving = issuer.serving.get_or_try_init(|| serve(&steps.context, namespace, &service, seed)).await?;
     let image = match &*cached {
         Some((config, _)) => config.image.clone(),
         None => own_image(steps, namespace).await?,
     };
     let config = GuardConfig {
         image,
-        address: SocketAddr::new(ip, GUARD_PORT).to_string(),
+        address: SocketAddr::new(service.ip, GUARD_PORT).to_string(),
         key: serving.public_key.clone(),
     };
     *cached = Some((config.clone(), Instant::now()));
@@ -78,36 +119,52 @@ fn outside() -> Error {
     Error::Unusable("it cannot find its own pod: run it in the cluster, with POD_UID and FLAGSHIP_LEASE_NAMESPACE set as in deploy/manager.yaml".into())
 }
 
-async fn serve(steps: &Steps, service: IpAddr, seed: Vec<u8>) -> Result<Serving, Error> {
+async fn serve(
+    context: &Context,
+    namespace: &str,
+    service: &GuardService,
+    seed: Vec<u8>,
+) -> Result<Serving, Error> {
     let key = Ed25519KeyPair::from_seed_unchecked(&seed).map_err(|_| {
         Error::Unusable(format!(
             "Secret {GUARD_KEY_SECRET} has no {SEED} of 32 bytes: restore it, or delete it to get a new key"
         ))
     })?;
     let any: IpAddr =
-        if service.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = steps.context.joiner.bind_guard(SocketAddr::new(any, GUARD_PORT)).await;
+        if service.ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = context.joiner.bind_guard(SocketAddr::new(any, GUARD_PORT)).await;
     let socket = socket
         .map_err(|error| Error::Unusable(format!("it cannot listen on UDP port {GUARD_PORT}: {error}")))?;
     let public_key = key.public_key().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    Ok(Serving { seed, public_key, _task: steps.context.issuer.serve(socket, key) })
+    let pods = Api::namespaced(context.client.clone(), namespace);
+    let referrals = Referrals::start(pods, Caller::new(Arc::clone(&context.observer)), service);
+    Ok(Serving { seed, public_key, _task: context.issuer.serve(socket, key, referrals) })
 }
 
-async fn service_ip(steps: &Steps, namespace: &str) -> Result<IpAddr, Error> {
-    let api: Api<Service> = Api::namespaced(steps.context.client.clone(), namespace);
-    let service = steps.caller.call(Verb::Get, api.get_opt(GUARD_NAME)).await?;
-    service.and_then(|service| service.spec?.cluster_ip?.parse().ok()).ok_or_else(|| {
+async fn service(context: &Context, caller: &Caller, namespace: &str) -> Result<GuardService, Error> {
+    let api: Api<Service> = Api::namespaced(context.client.clone(), namespace);
+    let service = caller.call(Verb::Get, api.get_opt(GUARD_NAME)).await?;
+    let spec = service.and_then(|service| service.spec).unwrap_or_default();
+    let ip = spec.cluster_ip.and_then(|ip| ip.parse().ok()).ok_or_else(|| {
         Error::Unusable(format!(
             "Service {namespace}/{GUARD_NAME} is missing or has no ClusterIP: {REINSTALL}"
         ))
-    })
+    })?;
+    let labels: Vec<_> =
+        spec.selector.iter().flatten().map(|(key, value)| format!("{key}={value}")).collect();
+    Ok(GuardService { ip, selector: labels.join(",") })
+}
+
+async fn read_seed(context: &Context, caller: &Caller, namespace: &str) -> Result<Option<Vec<u8>>, Error> {
+    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
+    let secret = caller.call(Verb::Get, api.get_opt(GUARD_KEY_SECRET)).await?;
+    Ok(secret.map(|secret| secret.data.and_then(|mut data| data.remove(SEED)).unwrap_or_default().0))
 }
 
 /// A deleted Secret is recreated with the key in use, which running pods depend on.
 async fn stored_seed(steps: &Steps, namespace: &str) -> Result<Vec<u8>, Error> {
-    let api: Api<Secret> = Api::namespaced(steps.context.client.clone(), namespace);
-    if let Some(secret) = steps.caller.call(Verb::Get, api.get_opt(GUARD_KEY_SECRET)).await? {
-        return Ok(secret.data.and_then(|mut data| data.remove(SEED)).unwrap_or_default().0);
+    if let Some(seed) = read_seed(&steps.context, &steps.caller, namespace).await? {
+        return Ok(seed);
     }
     let mut seed = vec![0; 32];
     match steps.context.issuer.serving.get() {
@@ -121,6 +178,7 @@ async fn stored_seed(steps: &Steps, namespace: &str) -> Result<Vec<u8>, Error> {
         immutable: Some(true),
         ..Secret::default()
     };
+    let api: Api<Secret> = Api::namespaced(steps.context.client.clone(), namespace);
     steps.caller.call(Verb::Create, api.create(&PostParams::default(), &secret)).await?;
     Ok(seed)
 }

@@ -1,7 +1,7 @@
-//! A member's side of the guard (E140 to E147). The permits themselves come from `daemon/guard_issuer.rs`.
+//! A member's side of the guard (E140 to E148). The permits themselves come from `daemon/guard_issuer.rs`.
 
 mod census;
-mod endpoint;
+pub(crate) mod endpoint;
 mod injection;
 mod lost_nodes;
 mod permit_length;

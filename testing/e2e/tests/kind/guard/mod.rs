@@ -26,6 +26,7 @@ pub(crate) const EXIT_CODE: i32 = 88;
 enum Case {
     Toggle,
     Upgrade,
+    StaleService,
     Applications,
     Takeover(Fault, Guard),
     FastTakeover,
@@ -34,9 +35,10 @@ enum Case {
     LocalVolume,
 }
 
-const CASES: [(&str, Case); 14] = [
+const CASES: [(&str, Case); 15] = [
     ("toggle", Case::Toggle),
     ("upgrade", Case::Upgrade),
+    ("stale-service", Case::StaleService),
     ("applications", Case::Applications),
     ("killed-unguarded", Case::Takeover(Fault::Killed, Guard::Off)),
     ("rebooted-unguarded", Case::Takeover(Fault::Rebooted, Guard::Off)),
@@ -57,6 +59,7 @@ impl Case {
         match self {
             Self::Toggle => rollouts::toggle(lab).await,
             Self::Upgrade => rollouts::upgrade(lab).await,
+            Self::StaleService => rollouts::behind_stale_service(lab).await,
             Self::Applications => applications::compare(lab).await,
             Self::Takeover(fault, guard) => takeover::with_defaults(lab, fault, guard).await,
             Self::FastTakeover => takeover::fast(lab).await,
@@ -66,7 +69,7 @@ impl Case {
     }
 
     fn runs_once(self) -> bool {
-        matches!(self, Self::Toggle | Self::Upgrade | Self::LocalVolume)
+        matches!(self, Self::Toggle | Self::Upgrade | Self::StaleService | Self::LocalVolume)
     }
 }
 

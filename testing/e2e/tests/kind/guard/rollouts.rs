@@ -1,6 +1,6 @@
 //! What turning the guard on or off, and upgrading the daemon, do to a serving payload.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -12,6 +12,8 @@ use crate::site::{DEPLOYMENT, NAMESPACE, Release, SYSTEM, Site, payload};
 use crate::witness::IMAGE;
 
 const NEXT_IMAGE: &str = "flagship:guard-test";
+/// Longer than a permit with default timings.
+const PERMIT: Duration = Duration::from_secs(20);
 
 /// Without the hook, any rollout would lose requests until kube-proxy has caught up.
 fn draining(site: &Site) -> Vec<Value> {
@@ -61,6 +63,32 @@ pub(super) async fn upgrade(lab: &Lab) -> Result<String> {
     let after = (revision(lab).await?, containers(site).await?);
     ensure!(after == before, "the revision or the containers changed from {before:?} to {after:?}");
     Ok(format!("to another tag and back: the same {} containers, {requests}", after.1.len()))
+}
+
+/// Replaces every replica while the guard's Service keeps its old endpoints, as it may after an API outage (E148).
+pub(super) async fn behind_stale_service(lab: &Lab) -> Result<String> {
+    let site = &lab.sheffield;
+    fleet::deploy(lab, Guard::On, Timings::Default, draining).await?;
+    let (before, since) = (containers(site).await?, Instant::now());
+    let outcome = async {
+        signal_kube_proxy(site, "-STOP").await?;
+        site.roll().await?;
+        tokio::time::sleep(PERMIT).await;
+        site.kill_active_replica().await?;
+        tokio::time::sleep(PERMIT).await;
+        ensure!(containers(site).await? == before, "containers were restarted");
+        all_answered(lab, since).await
+    };
+    let outcome = outcome.await;
+    signal_kube_proxy(site, "-CONT").await?;
+    outcome
+}
+
+async fn signal_kube_proxy(site: &Site, signal: &str) -> Result<()> {
+    for node in site.node_names() {
+        run("docker", &["exec", node, "pkill", signal, "-x", "kube-proxy"]).await?;
+    }
+    Ok(())
 }
 
 async fn all_answered(lab: &Lab, since: Instant) -> Result<String> {

@@ -7,7 +7,7 @@ use std::os::fd::{AsFd as _, BorrowedFd};
 use std::rc::Rc;
 use std::time::Duration;
 
-use flagship_guard::{Answer, DecodeError, MAX_PACKET, RETRY_INTERVAL, Request};
+use flagship_guard::{Answer, DecodeError, MAX_PACKET, RETRY_INTERVAL, Referral, Request};
 
 use super::config::Config;
 
@@ -29,6 +29,9 @@ pub(super) struct Client<'a> {
     kept: Option<Rc<UdpSocket>>,
     /// The end of the last permit that came on the kept socket.
     kept_until: Duration,
+    referral: Referral,
+    /// Counts the requests from new ports, which go to the replicas in turn.
+    searches: usize,
     // For the exit message.
     last_answered: Option<Duration>,
     error: Option<io::Error>,
@@ -44,6 +47,8 @@ impl<'a> Client<'a> {
             outstanding: Vec::new(),
             kept: None,
             kept_until: Duration::ZERO,
+            referral: Referral::default(),
+            searches: 0,
             last_answered: None,
             error: None,
             wrong_key: false,
@@ -58,7 +63,7 @@ impl<'a> Client<'a> {
         self.outstanding.retain(|request| now < request.sent + REQUEST_LIFETIME);
         self.last_answered = self.last_answered.filter(|sent| now < *sent + RETRY_INTERVAL * 4);
         // The kept socket is always used: it still works when the conntrack table is full.
-        let new = new_port.then(|| self.connect());
+        let new = if new_port { self.search() } else { Vec::new() };
         for socket in self.kept.clone().map(Ok).into_iter().chain(new) {
             if let Err(error) = socket.and_then(|socket| self.send(now, socket)) {
                 self.error = Some(error);
@@ -77,6 +82,11 @@ impl<'a> Client<'a> {
                 None
             }
         })?;
+        let referral = |request: &Outstanding| Referral::decode(&buffer[..length], &request.bytes).ok();
+        if let Some(referral) = self.outstanding.iter().find_map(referral) {
+            self.referral = referral;
+            return None;
+        }
         let (index, answer) = self.outstanding.iter().enumerate().find_map(|(index, request)| {
             let decoded = Answer::decode(&buffer[..length], &request.bytes, &self.config.key);
             self.wrong_key |= decoded == Err(DecodeError::Signature);
@@ -108,15 +118,20 @@ impl<'a> Client<'a> {
         format!("{daemon} did not answer{error}. Check that {leads}NetworkPolicies allow this traffic")
     }
 
-    fn connect(&self) -> io::Result<Rc<UdpSocket>> {
-        let any: IpAddr = if self.config.address.is_ipv4() {
-            Ipv4Addr::UNSPECIFIED.into()
-        } else {
-            Ipv6Addr::UNSPECIFIED.into()
-        };
+    /// New sockets to the Service and to one replica, because the Service's endpoints may be out of date (E148).
+    fn search(&mut self) -> Vec<io::Result<Rc<UdpSocket>>> {
+        self.searches = self.searches.wrapping_add(1);
+        let replicas = &self.referral.replicas;
+        let replica = self.searches.checked_rem(replicas.len()).map(|turn| replicas[turn]);
+        replica.into_iter().chain([self.config.address.ip()]).map(|ip| self.connect(ip)).collect()
+    }
+
+    fn connect(&self, ip: IpAddr) -> io::Result<Rc<UdpSocket>> {
+        let any: IpAddr =
+            if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         let socket = UdpSocket::bind((any, 0))?;
         socket.set_nonblocking(true)?;
-        socket.connect(self.config.address)?;
+        socket.connect((ip, self.config.address.port()))?;
         Ok(Rc::new(socket))
     }
 
