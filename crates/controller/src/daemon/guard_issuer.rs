@@ -1,6 +1,6 @@
 //! Answers the guards of all members on one socket (E140, E141). It needs neither the API server nor the replica lease.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
@@ -26,17 +26,18 @@ type Accounts = Arc<Mutex<Vec<Weak<Account>>>>;
 #[derive(Default)]
 pub(crate) struct Issuer {
     accounts: Accounts,
-    pub serving: OnceCell<Serving>,
-    /// In a standby replica, one member at a time tries to start it.
+    pub listening: OnceCell<AbortOnDrop>,
+    /// Read when this replica first acts for a guarded member: a key that a standby read earlier might have been replaced.
+    pub key: Arc<OnceLock<Key>>,
+    /// In a standby replica, one member at a time tries to start listening.
     pub standby_turn: tokio::sync::Mutex<()>,
     /// What new pods are given, and when that was read.
     pub config: tokio::sync::Mutex<Option<(GuardConfig, Instant)>>,
 }
 
-pub(crate) struct Serving {
+pub(crate) struct Key {
     pub seed: Vec<u8>,
-    pub public_key: String,
-    pub _task: AbortOnDrop,
+    pub pair: Ed25519KeyPair,
 }
 
 /// One member's guarded pods. They get permits for as long as it exists.
@@ -69,13 +70,8 @@ impl Issuer {
         account
     }
 
-    pub(crate) fn serve(
-        &self,
-        socket: Box<dyn GuardSocket>,
-        key: Ed25519KeyPair,
-        referrals: Referrals,
-    ) -> AbortOnDrop {
-        let accounts = Arc::clone(&self.accounts);
+    pub(crate) fn serve(&self, socket: Box<dyn GuardSocket>, referrals: Referrals) -> AbortOnDrop {
+        let (accounts, key) = (Arc::clone(&self.accounts), Arc::clone(&self.key));
         AbortOnDrop(tokio::spawn(async move {
             let mut buffer = [0; MAX_PACKET];
             loop {
@@ -95,8 +91,10 @@ impl Issuer {
                 {
                     socket.reply(&referral, sender);
                 }
-                if let Some(answer) = answer(&accounts, &decoded) {
-                    let sign = |message: &[u8]| key.sign(message).as_ref().try_into().unwrap_or([0; 64]);
+                if let Some(key) = key.get()
+                    && let Some(answer) = answer(&accounts, &decoded)
+                {
+                    let sign = |message: &[u8]| key.pair.sign(message).as_ref().try_into().unwrap_or([0; 64]);
                     socket.reply(&answer.encode(request, sign), sender);
                 }
             }
@@ -105,10 +103,11 @@ impl Issuer {
 }
 
 fn answer(accounts: &Accounts, request: &Request) -> Option<Answer> {
-    if request.probe {
-        return Some(Answer::default());
-    }
     let accounts = accounts.lock().unwrap_or_else(PoisonError::into_inner);
+    if request.probe {
+        // A path to a standby replica does not prove that permits arrive.
+        return accounts.iter().any(|account| account.strong_count() > 0).then(Answer::default);
+    }
     let now = boot_now();
     accounts
         .iter()

@@ -36,8 +36,7 @@ pub(crate) struct Referrals {
 impl Referrals {
     pub(crate) fn start(pods: Api<Pod>, caller: Caller, service: &GuardService) -> Self {
         let (sender, listed) = watch::channel((Referral::default(), Instant::now()));
-        let (params, is_ipv4) =
-            (ListParams::default().labels(&service.selector).match_any(), service.ip.is_ipv4());
+        let (params, is_ipv4) = (ListParams::default().labels(&service.selector), service.ip.is_ipv4());
         let asked = Arc::new(Notify::new());
         let wanted = Arc::clone(&asked);
         let task = tokio::spawn(async move {

@@ -19,7 +19,7 @@ use tracing::debug;
 
 use crate::api::request::{CallError, Caller, Verb};
 use crate::daemon::context::Context;
-use crate::daemon::guard_issuer::Serving;
+use crate::daemon::guard_issuer::Key;
 use crate::daemon::guard_referrals::{GuardService, Referrals};
 use crate::daemon::tasks::until;
 use crate::payload::step::Steps;
@@ -40,11 +40,17 @@ enum Error {
     Unusable(String),
 }
 
+impl Error {
+    fn is_transient(&self) -> bool {
+        matches!(self, Self::Api(error) if !matches!(error.code(), 400 | 403 | 404 | 422))
+    }
+}
+
 /// Runs for as long as it is polled.
 pub(super) async fn keep(steps: &Steps) {
     loop {
         let config = match config(steps).await {
-            Err(Error::Api(error)) if !matches!(error.code(), 400 | 403 | 404 | 422) => {
+            Err(error) if error.is_transient() => {
                 sleep(RETRY).await;
                 continue;
             }
@@ -60,7 +66,7 @@ pub(super) async fn keep(steps: &Steps) {
     }
 }
 
-/// Starts the issuer in a replica that waits for a guarded member, so it can refer guards to the other replicas (E148).
+/// Listens in a replica that waits for a guarded member, so it can refer guards to the other replicas (E148).
 pub(crate) async fn stand_by(
     context: &Context,
     mut object: watch::Receiver<Arc<MultiCluster>>,
@@ -70,23 +76,17 @@ pub(crate) async fn stand_by(
         return pending().await;
     };
     let caller = Caller::new(Arc::clone(&context.observer));
-    let start = || async {
-        let (service, seed) =
-            tokio::try_join!(service(context, &caller, namespace), read_seed(context, &caller, namespace))?;
-        // Only the active replica knows the key to recreate it with.
-        let seed = seed.ok_or_else(|| Error::Unusable(format!("Secret {GUARD_KEY_SECRET} is missing")))?;
-        context.issuer.serving.get_or_try_init(|| serve(context, namespace, &service, seed)).await.map(drop)
-    };
+    let start = || async { listen(context, namespace, &service(context, &caller, namespace).await?).await };
     loop {
         until(&mut object, |object| object.status.as_ref().is_some_and(|status| status.guard.is_some()))
             .await;
         let _turn = context.issuer.standby_turn.lock().await;
-        if context.issuer.serving.initialized() {
+        if context.issuer.listening.initialized() {
             break;
         }
         if let Err(error) = start().await {
             debug!(%error, "this standby replica cannot answer guards yet");
-            sleep(AFTER_REFUSAL).await;
+            sleep(if error.is_transient() { RETRY } else { AFTER_REFUSAL }).await;
         }
     }
     pending().await
@@ -101,7 +101,11 @@ async fn config(steps: &Steps) -> Result<GuardConfig, Error> {
     let namespace = steps.context.options.lease_namespace.as_deref().ok_or_else(outside)?;
     let (service, seed) =
         tokio::try_join!(service(&steps.context, &steps.caller, namespace), stored_seed(steps, namespace))?;
-    let serving = issuer.serving.get_or_try_init(|| serve(&steps.context, namespace, &service, seed)).await?;
+    listen(&steps.context, namespace, &service).await?;
+    let key = match issuer.key.get() {
+        Some(key) => key,
+        None => key_of(seed).map(|key| issuer.key.get_or_init(|| key))?,
+    };
     let image = match &*cached {
         Some((config, _)) => config.image.clone(),
         None => own_image(steps, namespace).await?,
@@ -109,7 +113,7 @@ async fn config(steps: &Steps) -> Result<GuardConfig, Error> {
     let config = GuardConfig {
         image,
         address: SocketAddr::new(service.ip, GUARD_PORT).to_string(),
-        key: serving.public_key.clone(),
+        key: key.pair.public_key().as_ref().iter().map(|byte| format!("{byte:02x}")).collect(),
     };
     *cached = Some((config.clone(), Instant::now()));
     Ok(config)
@@ -119,26 +123,28 @@ fn outside() -> Error {
     Error::Unusable("it cannot find its own pod: run it in the cluster, with POD_UID and FLAGSHIP_LEASE_NAMESPACE set as in deploy/manager.yaml".into())
 }
 
-async fn serve(
-    context: &Context,
-    namespace: &str,
-    service: &GuardService,
-    seed: Vec<u8>,
-) -> Result<Serving, Error> {
-    let key = Ed25519KeyPair::from_seed_unchecked(&seed).map_err(|_| {
+fn key_of(seed: Vec<u8>) -> Result<Key, Error> {
+    let pair = Ed25519KeyPair::from_seed_unchecked(&seed).map_err(|_| {
         Error::Unusable(format!(
             "Secret {GUARD_KEY_SECRET} has no {SEED} of 32 bytes: restore it, or delete it to get a new key"
         ))
     })?;
+    Ok(Key { seed, pair })
+}
+
+async fn listen(context: &Context, namespace: &str, service: &GuardService) -> Result<(), Error> {
     let any: IpAddr =
         if service.ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = context.joiner.bind_guard(SocketAddr::new(any, GUARD_PORT)).await;
-    let socket = socket
-        .map_err(|error| Error::Unusable(format!("it cannot listen on UDP port {GUARD_PORT}: {error}")))?;
-    let public_key = key.public_key().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    let pods = Api::namespaced(context.client.clone(), namespace);
-    let referrals = Referrals::start(pods, Caller::new(Arc::clone(&context.observer)), service);
-    Ok(Serving { seed, public_key, _task: context.issuer.serve(socket, key, referrals) })
+    let start = || async {
+        let socket = context.joiner.bind_guard(SocketAddr::new(any, GUARD_PORT)).await;
+        let socket = socket.map_err(|error| {
+            Error::Unusable(format!("it cannot listen on UDP port {GUARD_PORT}: {error}"))
+        })?;
+        let pods = Api::namespaced(context.client.clone(), namespace);
+        let referrals = Referrals::start(pods, Caller::new(Arc::clone(&context.observer)), service);
+        Ok(context.issuer.serve(socket, referrals))
+    };
+    context.issuer.listening.get_or_try_init(start).await.map(drop)
 }
 
 async fn service(context: &Context, caller: &Caller, namespace: &str) -> Result<GuardService, Error> {
@@ -155,20 +161,15 @@ async fn service(context: &Context, caller: &Caller, namespace: &str) -> Result<
     Ok(GuardService { ip, selector: labels.join(",") })
 }
 
-async fn read_seed(context: &Context, caller: &Caller, namespace: &str) -> Result<Option<Vec<u8>>, Error> {
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
-    let secret = caller.call(Verb::Get, api.get_opt(GUARD_KEY_SECRET)).await?;
-    Ok(secret.map(|secret| secret.data.and_then(|mut data| data.remove(SEED)).unwrap_or_default().0))
-}
-
 /// A deleted Secret is recreated with the key in use, which running pods depend on.
 async fn stored_seed(steps: &Steps, namespace: &str) -> Result<Vec<u8>, Error> {
-    if let Some(seed) = read_seed(&steps.context, &steps.caller, namespace).await? {
-        return Ok(seed);
+    let api: Api<Secret> = Api::namespaced(steps.context.client.clone(), namespace);
+    if let Some(secret) = steps.caller.call(Verb::Get, api.get_opt(GUARD_KEY_SECRET)).await? {
+        return Ok(secret.data.and_then(|mut data| data.remove(SEED)).unwrap_or_default().0);
     }
     let mut seed = vec![0; 32];
-    match steps.context.issuer.serving.get() {
-        Some(serving) => seed.clone_from(&serving.seed),
+    match steps.context.issuer.key.get() {
+        Some(key) => seed.clone_from(&key.seed),
         None => aws_lc_rs::rand::fill(&mut seed)
             .map_err(|_| Error::Unusable("it cannot generate a random key".into()))?,
     }
@@ -178,7 +179,6 @@ async fn stored_seed(steps: &Steps, namespace: &str) -> Result<Vec<u8>, Error> {
         immutable: Some(true),
         ..Secret::default()
     };
-    let api: Api<Secret> = Api::namespaced(steps.context.client.clone(), namespace);
     steps.caller.call(Verb::Create, api.create(&PostParams::default(), &secret)).await?;
     Ok(seed)
 }

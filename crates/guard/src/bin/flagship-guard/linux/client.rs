@@ -30,7 +30,7 @@ pub(super) struct Client<'a> {
     /// The end of the last permit that came on the kept socket.
     kept_until: Duration,
     referral: Referral,
-    /// Counts the requests from new ports, which go to the replicas in turn.
+    /// Counts the searches, which go to the replicas in turn.
     searches: usize,
     // For the exit message.
     last_answered: Option<Duration>,
@@ -118,12 +118,18 @@ impl<'a> Client<'a> {
         format!("{daemon} did not answer{error}. Check that {leads}NetworkPolicies allow this traffic")
     }
 
-    /// New sockets to the Service and to one replica, because the Service's endpoints may be out of date (E148).
+    /// A new socket to the Service, and one to a replica, because the Service's endpoints may be out of date (E148).
     fn search(&mut self) -> Vec<io::Result<Rc<UdpSocket>>> {
         self.searches = self.searches.wrapping_add(1);
         let replicas = &self.referral.replicas;
         let replica = self.searches.checked_rem(replicas.len()).map(|turn| replicas[turn]);
-        replica.into_iter().chain([self.config.address.ip()]).map(|ip| self.connect(ip)).collect()
+        // A new port would only add a conntrack entry.
+        let direct = replica.map(|ip| {
+            let mut sockets = self.outstanding.iter().map(|request| &request.socket);
+            let open = sockets.find(|socket| socket.peer_addr().is_ok_and(|peer| peer.ip() == ip));
+            open.map_or_else(|| self.connect(ip), |socket| Ok(Rc::clone(socket)))
+        });
+        direct.into_iter().chain([self.connect(self.config.address.ip())]).collect()
     }
 
     fn connect(&self, ip: IpAddr) -> io::Result<Rc<UdpSocket>> {
