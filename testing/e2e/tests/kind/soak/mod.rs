@@ -123,9 +123,11 @@ async fn has_recovered(site: &Site) -> Result<bool> {
     let daemon = site.get(&format!("/apis/apps/v1/namespaces/{SYSTEM}/deployments/{DEPLOYMENT}")).await?;
     let rolled_out = daemon["status"]["observedGeneration"] == daemon["metadata"]["generation"]
         && ["replicas", "updatedReplicas", "readyReplicas"].iter().all(|count| daemon["status"][count] == 2);
+    // After an API restart, the Deployment's status may still count a pod that was deleted.
+    let ready = site.replicas().await?.iter().filter(|pod| pod.is_ready()).count();
     let path = format!("/apis/kube-vip.io/v1alpha1/namespaces/{NAMESPACE}/multiclusters/{}", site.name);
     let status = &site.get(&path).await?["status"];
-    Ok(rolled_out && status["memberCounts"]["alive"] == 3 && status["leader"] == "sheffield")
+    Ok(rolled_out && ready == 2 && status["memberCounts"]["alive"] == 3 && status["leader"] == "sheffield")
 }
 
 async fn fail_over(lab: &Lab) -> Result<()> {
