@@ -38,7 +38,10 @@ fn a_thousand_pods_get_permits() {
         let replicas = Api::<Pod>::namespaced(client.clone(), leader.cluster.lease_namespace());
         let replica = json!({
             "metadata": {"name": "daemon", "labels": {"app": "daemon"}},
-            "spec": {"schedulerName": "none", "containers": [{"name": "c", "image": "c"}]},
+            "spec": {"schedulerName": "none", "containers": [{"name": "c", "image": "c", "securityContext": {
+                "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
+                "runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"},
+            }}]},
         });
         replicas.create(&params, &from_value(replica)?).await?;
         let status = Patch::Merge(json!({"status": {"podIP": host, "podIPs": [{"ip": host}]}}));

@@ -40,7 +40,7 @@ pub(super) async fn run(steps: &Steps, targets: &watch::Receiver<Target>) {
         if now.since(before) > MAX_GAP
             || steps.replica_lease.held_until().is_none()
             || !*steps.guard.watched.borrow()
-            || !steps.context.issuer.key.get().is_some()
+            || steps.context.issuer.key.get().is_none()
         {
             watching = now;
         }
