@@ -57,7 +57,6 @@ mod daemon {
     pub(crate) mod failbacks;
     pub(crate) mod guard_issuer;
     pub(crate) mod guard_ledger;
-    pub(crate) mod guard_referrals;
     pub(crate) mod planted;
     pub(crate) mod ports;
     pub(crate) mod relist;

@@ -12,7 +12,6 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use crate::daemon::guard_ledger::Ledger;
-use crate::daemon::guard_referrals::Referrals;
 use crate::daemon::planted::{self, PlantedBug};
 use crate::daemon::ports::GuardSocket;
 use crate::daemon::tasks::AbortOnDrop;
@@ -70,7 +69,11 @@ impl Issuer {
         account
     }
 
-    pub(crate) fn serve(&self, socket: Box<dyn GuardSocket>, referrals: Referrals) -> AbortOnDrop {
+    pub(crate) fn serve(
+        &self,
+        socket: Box<dyn GuardSocket>,
+        referral: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static,
+    ) -> AbortOnDrop {
         let (accounts, key) = (Arc::clone(&self.accounts), Arc::clone(&self.key));
         AbortOnDrop(tokio::spawn(async move {
             let mut buffer = [0; MAX_PACKET];
@@ -87,7 +90,7 @@ impl Issuer {
                 let Ok(decoded) = Request::decode(request) else { continue };
                 // First, because a guard forgets its request when the answer arrives.
                 if !decoded.probe
-                    && let Some(referral) = referrals.reply_to(request)
+                    && let Some(referral) = referral(request)
                 {
                     socket.reply(&referral, sender);
                 }

@@ -17,10 +17,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
+use super::referrals::{GuardService, Referrals};
 use crate::api::request::{CallError, Caller, Verb};
 use crate::daemon::context::Context;
 use crate::daemon::guard_issuer::Key;
-use crate::daemon::guard_referrals::{GuardService, Referrals};
 use crate::daemon::tasks::until;
 use crate::payload::step::Steps;
 
@@ -142,7 +142,7 @@ async fn listen(context: &Context, namespace: &str, service: &GuardService) -> R
         })?;
         let pods = Api::namespaced(context.client.clone(), namespace);
         let referrals = Referrals::start(pods, Caller::new(Arc::clone(&context.observer)), service);
-        Ok(context.issuer.serve(socket, referrals))
+        Ok(context.issuer.serve(socket, move |request| referrals.reply_to(request)))
     };
     context.issuer.listening.get_or_try_init(start).await.map(drop)
 }

@@ -6,6 +6,7 @@ mod injection;
 mod lost_nodes;
 mod permit_length;
 mod pods;
+mod referrals;
 pub(crate) mod state;
 pub(crate) mod task;
 mod trials;
