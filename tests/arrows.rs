@@ -16,6 +16,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("flagship-node", &["flagship-wire", "flagship-membership", "flagship-election"]),
     ("flagship-transport", &["flagship-node", "flagship-wire"]),
     ("flagship-guard", &[]),
+    ("flagship-database", &[]),
     ("flagship-pki", &[]),
     ("flagship-k8s-api", &[]),
     ("flagship-k8s-client", &[]),
@@ -25,7 +26,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("flagship-telemetry", &["flagship-node"]),
     ("flagship-cli", &["flagship-k8s-api", "flagship-k8s-client", "flagship-payload", "flagship-pki"]),
     ("clusters", &[]),
-    ("sim", &["flagship-node", "flagship-wire", "flagship-membership", "flagship-election"]),
+    (
+        "sim",
+        &["flagship-database", "flagship-node", "flagship-wire", "flagship-membership", "flagship-election"],
+    ),
     (
         "world",
         &["flagship-controller", "flagship-node", "flagship-wire", "flagship-k8s-api", "flagship-guard"],
@@ -59,6 +63,7 @@ const UNREACHABLE: &[(&str, &[&str])] = &[
     ("flagship-membership", FROM_CORES),
     ("flagship-election", FROM_CORES),
     ("flagship-guard", FROM_CORES),
+    ("flagship-database", FROM_CORES),
 ];
 const FROM_CORES: &[&str] = &[
     "tokio",

@@ -94,12 +94,14 @@ fn record(member: usize, name: MemberName, leader: Option<&MemberName>) -> Recor
         leader: leader.cloned(),
         config: ConfigVersion(1),
         interrupted: false,
+        database: None,
         fences: false,
         quorum: false,
         promoted: Term::NONE,
         standby_replica: false,
         payload_unready: false,
         guarded: false,
+        database: None,
         takeover_seconds: 0,
     };
     Record {

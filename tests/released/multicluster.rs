@@ -115,6 +115,7 @@ pub(crate) fn quorum(version: u64) -> FleetConfig {
         failback: Failback::Manual,
         failback_delay: Duration::from_secs(30),
         restart_grace: Duration::from_millis(1500),
+        in_sync: None,
     }
 }
 

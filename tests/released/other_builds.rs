@@ -94,6 +94,7 @@ fn quorum() -> FleetConfig {
         failback: Failback::Automatic,
         failback_delay: Duration::from_secs(1),
         restart_grace: Duration::from_secs(3),
+        in_sync: None,
     }
 }
 

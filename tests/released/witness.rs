@@ -79,6 +79,7 @@ fn full() -> ElectionRecord {
         failback: Failback::Manual,
         failback_delay: Duration::from_millis(1500),
         restart_grace: Duration::from_secs(7),
+        in_sync: None,
     };
     ElectionRecord {
         vote: vote(7, "newyork"),

@@ -52,8 +52,10 @@ impl Election {
 
     /// Takes a newer configuration over.
     pub(crate) fn adopt_config(&mut self, config: &FleetConfig) {
+        self.restore_set(config);
         let own = self.record.config.version;
-        let keeps_own = self.has(PlantedBug::OwnHealRule) && matches!(self.stage, Stage::Leader(_));
+        let keeps_own = self.is_abandoned(config.version)
+            || (self.has(PlantedBug::OwnHealRule) && matches!(self.stage, Stage::Leader(_)));
         if config.version <= own || keeps_own || config.version.0 - own.0 > MAX_VERSION_JUMP {
             return;
         }
@@ -109,16 +111,17 @@ impl Election {
     /// The leader's own object decides (E101); and whoever meets a newer configuration asks for it.
     pub(crate) fn step_config(&mut self) {
         let own = self.record.config.version;
-        let is_newer = |p: &Peer| p.is_linked() && p.metadata().is_some_and(|m| m.config > own);
-        for peer in self.names(is_newer) {
-            self.ask_record(&peer);
+        let is_newer = |version| version > own && !self.is_abandoned(version);
+        let ahead = self.names(|p| p.is_linked() && p.metadata().is_some_and(|m| is_newer(m.config)));
+        for peer in &ahead {
+            self.ask_record(peer);
         }
         let Stage::Leader(lead) = &self.stage else {
             return self.step_leaving();
         };
         // While another leader is known this one writes no configuration, as the newest one decides which of the two
         // stays. That one's configuration may arrive before it does, so this leader also waits after such news (E102).
-        let knows_newer = self.peers.values().any(|p| is_newer(p) || p.says_it_leads());
+        let knows_newer = !ahead.is_empty() || self.peers.values().any(Peer::says_it_leads);
         if !lead.begun || lead.froze_at.is_some() || knows_newer {
             return;
         }
@@ -149,7 +152,8 @@ impl Election {
             let old = self.record.config.clone();
             let touches_quorum = old.mode == Mode::Quorum || next.mode == Mode::Quorum;
             let binds = touches_quorum && !self.has(PlantedBug::ModeAtOnce);
-            let next = FleetConfig { version, pause: old.pause.clone(), ..next };
+            let next =
+                FleetConfig { version, pause: old.pause.clone(), in_sync: old.in_sync.clone(), ..next };
             self.record.take_config(next, Some(old).filter(|_| binds));
             self.store_config();
         }
@@ -163,6 +167,10 @@ impl Election {
             return Some(own.clone());
         }
         if wanted.same_settings(own) && own.version > ConfigVersion(0) {
+            return None;
+        }
+        // Without a majority to store it, the in-sync set would guarantee nothing.
+        if own.in_sync.is_some() && wanted.mode != Mode::Quorum {
             return None;
         }
         let voters = self.next_voters().ok()?;
@@ -189,6 +197,8 @@ impl Election {
         let is_stored = self.record.stored_config.version == self.record.config.version;
         match self.leaving() {
             Some(old) if !(is_stored && old.voters.contains(member)) => old,
+            // After a crash, the leader could write another set under the same version (E151).
+            None if self.in_sync().is_some() && self.record.may_vote => &self.record.stored_config,
             _ => &self.record.config,
         }
     }

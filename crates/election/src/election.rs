@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flagship_types::{Health, Instant, MemberName, Term};
+use flagship_types::{DatabaseReport, Health, Instant, MemberName, Term};
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg32;
 
@@ -35,6 +35,7 @@ pub struct Election {
     pub(crate) me: MemberName,
     pub(crate) spec: Spec,
     pub(crate) health: Health,
+    pub(crate) database: Option<DatabaseReport>,
     rng: Pcg32,
     pub(crate) now: Instant,
     pub(crate) started: Instant,
@@ -104,6 +105,7 @@ impl Election {
         let mut election = Self {
             spec,
             health: Health::default(),
+            database: None,
             rng: Pcg32::seed_from_u64(seed),
             now,
             started: now,
@@ -209,6 +211,7 @@ impl Election {
                 Stage::Stopping(_) => self.step_stopping(),
             }
             self.step_config();
+            self.keep_spare_versions();
             self.step_orders();
             self.wake_for_caution();
             self.step_lapse();

@@ -22,7 +22,7 @@ impl Election {
             Stage::Stopping(_) => return Err(NoForce::StopsAlready),
             Stage::Joining(_) | Stage::Standby | Stage::Candidate(_) => {}
         }
-        if !self.is_eligible() {
+        if !self.is_eligible() || (self.in_sync().is_some() && self.database.is_none()) {
             return Err(NoForce::NoCandidate);
         }
         if !self.record.may_vote {
@@ -111,6 +111,7 @@ impl Election {
         if config.mode == Mode::Quorum {
             // It leads by its own vote. The other voters come back one at a time, as with any change of voters.
             config.voters = vec![self.me.clone()];
+            config.in_sync = self.forced_set();
         } else if self.leaving().is_some() {
             // Nobody whom the old voters elected is left, so nothing binds it any more.
             self.record.settle_config();

@@ -71,7 +71,8 @@ impl Election {
         if self.config().failback == Failback::Manual {
             return no(NotNow::Manual);
         }
-        let peer = self.peers.get(to).filter(|p| p.can_succeed(ResignReason::Handover));
+        let peer =
+            self.peers.get(to).filter(|p| p.can_succeed(ResignReason::Handover) && self.is_peer_in_sync(p));
         let Some((peer, metadata)) = peer.and_then(|peer| Some((peer, peer.metadata()?))) else {
             return no(NotNow::Unfit);
         };
@@ -208,6 +209,9 @@ impl Election {
     fn unfit_for(&self, peer: &Peer, reason: ResignReason) -> Option<Unfit> {
         if !peer.can_succeed(reason) {
             return Some(why_unfit(peer));
+        }
+        if !self.is_peer_in_sync(peer) {
+            return Some(Unfit::NotInSync);
         }
         // An operator waits until the target knows what the fleet agreed on: it would lead under what was in force before.
         let version = self.record.config.version;

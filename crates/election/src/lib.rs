@@ -16,6 +16,7 @@ mod election;
 mod fencing;
 mod force;
 mod handover;
+mod in_sync;
 mod io;
 mod messages;
 mod outlook;

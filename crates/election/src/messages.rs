@@ -20,7 +20,7 @@ impl Election {
             Message::Renew { term, seq, config, lease, stop_grace } => {
                 self.on_renew(from, term, seq, config, Promise { lease, stop_grace });
             }
-            Message::Renewed { term, seq, config: _ } => self.on_renewed(from, term, seq),
+            Message::Renewed { term, seq, config } => self.on_renewed(from, term, seq, config),
             Message::Refuse { term, pre, refusal, highest, retry_after } => {
                 self.on_refuse(from, (term, pre), (refusal, highest), retry_after);
             }
@@ -152,7 +152,9 @@ impl Election {
         if !self.see(highest) {
             return;
         }
-        self.adopt_config(config);
+        if !self.would_lose_set(config) {
+            self.adopt_config(config);
+        }
         if let Some(peer) = self.peers.get_mut(from) {
             peer.told = true;
         }

@@ -114,7 +114,9 @@ impl Election {
     /// How many present candidates are better than this member.
     pub(crate) fn position(&self) -> u32 {
         let own = self.own_preference();
-        let is_better = |p: &&Peer| p.is_present() && p.is_candidate() && preference_of(p, p.rank()) > own;
+        let is_better = |p: &&Peer| {
+            p.is_present() && p.is_candidate() && self.is_peer_in_sync(p) && preference_of(p, p.rank()) > own
+        };
         u32::try_from(self.peers.values().filter(is_better).count()).unwrap_or(u32::MAX)
     }
 }

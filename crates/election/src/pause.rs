@@ -106,7 +106,7 @@ impl Election {
     /// The last leader is gone, and this member does not ask for the lead: who led is not to be taken for who leads, as
     /// that may last. It is told as long as a failover is on its way.
     pub(crate) fn is_left_alone(&self) -> bool {
-        let waits = self.is_held_back() || !self.is_eligible();
+        let waits = self.is_held_back() || !self.is_eligible() || !self.is_in_sync();
         waits && matches!(self.stage, Stage::Standby) && self.outlook(None) == Outlook::Vacant
     }
 

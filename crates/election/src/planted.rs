@@ -68,6 +68,12 @@ pub enum PlantedBug {
     BarForgotten,
     /// Quorum: a process that found its payload running, and was not told in time that it leads, does not stop it.
     UnconfirmedRunsOn,
+    /// A member outside the in-sync set may lead.
+    StaleCopyLeads,
+    /// The in-sync set counts as committed once the leader alone has stored it.
+    SetCommittedAlone,
+    /// A leader takes no fresh term when the versions of its own run out.
+    VersionsRunOut,
 }
 
 impl crate::Election {

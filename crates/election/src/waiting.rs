@@ -96,6 +96,7 @@ impl Election {
         match self.pause().filter(|_| self.is_held_back()) {
             Some(pause) => Waiting::Paused(pause.reason.clone()),
             None if !self.is_eligible() => Waiting::NobodyLeads,
+            None if !self.is_in_sync() => Waiting::NotInSync,
             None => Waiting::Turn,
         }
     }

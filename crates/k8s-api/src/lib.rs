@@ -35,7 +35,7 @@ mod status;
 pub use advice::{RemedyStatus, WarningStatus};
 pub use cluster::ClusterSettings;
 pub use conditions::ConditionType;
-pub use configuration::{ConfigurationStatus, PauseStatus};
+pub use configuration::{ConfigurationStatus, DatabaseCopyStatus, PauseStatus};
 pub use crd::{crd, crd_yaml};
 pub use destination::Destination;
 pub use drain::{DRAINED_ANNOTATION, Drain};

@@ -10,8 +10,8 @@ use std::time::Duration;
 use flagship_election::{self as election, Directive, Election, ResignReason, Restored};
 use flagship_membership::{self as membership, KnownMember, Membership, State};
 use flagship_types::{
-    Callsign, CloseCode, Denied, Epoch, Instant, MemberName, Metadata, PeerAddress, Purpose, Verified,
-    WritePermit,
+    Callsign, CloseCode, ConfigVersion, DatabaseReport, Denied, Epoch, InSyncSet, Instant, MemberName,
+    Metadata, PeerAddress, Purpose, Verified, WritePermit,
 };
 use flagship_wire::PeerMessage;
 
@@ -335,6 +335,22 @@ impl Machine {
     /// Advertises whether every pod of the payload is guarded (E143).
     pub fn guarded(&mut self, guarded: bool, now: Instant) {
         self.advertise(now, |metadata| metadata.guarded = guarded);
+    }
+
+    /// Advertises the state of this member's copy of the database (E150).
+    pub fn report_database(&mut self, report: Option<DatabaseReport>, now: Instant) {
+        if self.metadata.database != report {
+            self.needs_changed = true;
+            self.election.report_database(report, now);
+            self.advertise(now, |metadata| metadata.database = report);
+        }
+    }
+
+    /// See [`Election::propose_in_sync`].
+    pub fn propose_in_sync(&mut self, seen: ConfigVersion, set: InSyncSet, now: Instant) {
+        self.needs_changed = true;
+        self.election.propose_in_sync(seen, set, now);
+        self.settle(now);
     }
 
     fn advertise(&mut self, now: Instant, change: impl FnOnce(&mut Metadata)) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{ConfigVersion, MemberName, PeerAddress, Rank, Term};
+use crate::{ConfigVersion, DatabaseReport, InSyncSet, MemberName, PeerAddress, Rank, Term};
 
 /// The role a member has in its fleet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -101,6 +101,8 @@ pub struct Metadata {
     pub takeover_seconds: u8,
     /// Every pod of its payload stops itself when the lease runs out.
     pub guarded: bool,
+    /// Its copy of the database, if it has one.
+    pub database: Option<DatabaseReport>,
 }
 
 /// After so many failed leads in a row, a member no longer takes the lead by rank: each try stops a serving payload.
@@ -171,6 +173,8 @@ pub struct FleetConfig {
     pub failback_delay: Duration,
     /// How long claims are refused after the leader's process, not its cluster, went away.
     pub restart_grace: Duration,
+    /// With a database, only these members may lead.
+    pub in_sync: Option<Box<InSyncSet>>,
 }
 
 impl Default for FleetConfig {
@@ -186,6 +190,7 @@ impl Default for FleetConfig {
             failback: Failback::Automatic,
             failback_delay: Duration::from_secs(1),
             restart_grace: Duration::from_secs(3),
+            in_sync: None,
         }
     }
 }
@@ -196,8 +201,13 @@ impl FleetConfig {
     /// No time in it is longer: so no number that a person wrote into a status makes a sum overflow.
     pub const LONGEST: Duration = Duration::from_secs(7 * 86_400);
 
-    /// Whether both say the same, versions and pauses aside: a pause is an operator's word, not an object's.
+    /// Whether both have the same settings. The version, the pause and the in-sync set do not come from a spec.
     pub fn same_settings(&self, other: &Self) -> bool {
-        Self { version: other.version, pause: other.pause.clone(), ..self.clone() } == *other
+        Self {
+            version: other.version,
+            pause: other.pause.clone(),
+            in_sync: other.in_sync.clone(),
+            ..self.clone()
+        } == *other
     }
 }

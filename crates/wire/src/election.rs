@@ -8,7 +8,7 @@ use flagship_types::{ConfigVersion, Failback, FleetConfig, MemberName, Mode, Pau
 use crate::fields::{from_millis, member, millis_up, optional_member, text_of};
 use crate::frame::shorten;
 use crate::pb::election_message::Kind;
-use crate::{DecodeError, pb, preflight};
+use crate::{DecodeError, database, pb, preflight};
 
 /// Why a leader does not give its lead to a member that asks for it, as the sentence that travels and that people read.
 pub fn handover_refusal(because: &NotNow) -> &str {
@@ -331,6 +331,7 @@ impl From<&FleetConfig> for pb::FleetConfig {
             voters: config.voters.iter().map(ToString::to_string).collect(),
             lease_ms: millis_up(config.lease),
             stop_grace_ms: millis_up(config.stop_grace),
+            in_sync: config.in_sync.as_deref().map(database::encode_set).unwrap_or_default(),
             pause: config.pause.as_ref().map(|pause| pb::Pause {
                 since_ms: pause.since_ms,
                 reason: cut(&pause.reason, Pause::MAX_REASON),
@@ -363,6 +364,7 @@ impl TryFrom<pb::FleetConfig> for FleetConfig {
             voters: voters(mode, &config.voters)?,
             lease: lasting("config.lease_ms", config.lease_ms, default.lease)?,
             stop_grace: lasting("config.stop_grace_ms", config.stop_grace_ms, default.stop_grace)?,
+            in_sync: database::decode_set(&config.in_sync)?,
             pause: config.pause.map(|pause| Pause {
                 since_ms: pause.since_ms,
                 reason: cut(&pause.reason, Pause::MAX_REASON),

@@ -3,6 +3,7 @@
 
 mod beats;
 mod codec;
+mod database;
 mod election;
 mod error;
 mod fields;

@@ -9,7 +9,7 @@ use crate::fields::{
 };
 use crate::pb::membership_message::Kind;
 use crate::statement::{from_accusation, from_delta, from_record, to_accusation, to_delta, to_record};
-use crate::{DecodeError, pb};
+use crate::{DecodeError, database, pb};
 
 /// The longest encoded metadata: it is spread to every member, so its owner must keep it short.
 pub const MAX_METADATA_BYTES: usize = 1024;
@@ -298,6 +298,7 @@ impl From<&Metadata> for pb::Metadata {
             standby_replica: metadata.standby_replica,
             payload_unready: metadata.payload_unready,
             guarded: metadata.guarded,
+            database: metadata.database.map(database::encode_report),
             takeover_seconds: metadata.takeover_seconds.into(),
         }
     }
@@ -337,6 +338,7 @@ impl TryFrom<pb::Metadata> for Metadata {
             standby_replica: metadata.standby_replica,
             payload_unready: metadata.payload_unready,
             guarded: metadata.guarded,
+            database: metadata.database.map(database::decode_report),
             takeover_seconds: u8::try_from(metadata.takeover_seconds).unwrap_or(u8::MAX),
         })
     }

@@ -45,6 +45,7 @@ fn metadata() -> Metadata {
         standby_replica: false,
         payload_unready: false,
         guarded: false,
+        database: None,
         takeover_seconds: 0,
     }
 }
@@ -148,6 +149,7 @@ fn election_messages() -> Vec<Election> {
         lease: Duration::from_secs(5),
         stop_grace: Duration::from_millis(12_500),
         pause: Some(Pause { since_ms: 1_700_000_000_000, reason: "maintenance".into() }),
+        in_sync: None,
         ..FleetConfig::default()
     };
     let (version, lease, stop_grace) = (config.version, config.lease, config.stop_grace);

@@ -12,8 +12,9 @@ use flagship_membership::{
     Verdict,
 };
 use flagship_types::{
-    Callsign, CloseCode, ConfigVersion, Epoch, Failback, FleetConfig, Health, Incarnation, MemberName,
-    Metadata, Mode, Pause, PeerAddress, Rank, Role, Term,
+    Callsign, CloseCode, ConfigVersion, DatabaseCopy, DatabaseReport, DatabaseRole, Epoch, Failback,
+    FleetConfig, Health, InSyncSet, Incarnation, MemberName, Metadata, Mode, Pause, PeerAddress, Rank, Role,
+    Term,
 };
 use flagship_wire::{
     Close, DecodeError, Frame, Hello, Incoming, MAX_DIGEST_BITS, MAX_FRAME_BYTES, MAX_LEAF_BYTES,
@@ -100,6 +101,9 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                 payload_unready,
                 takeover_seconds,
                 guarded: takeover_seconds % 2 == 1,
+                database: [DatabaseRole::Unknown, DatabaseRole::Primary, DatabaseRole::Standby]
+                    .get(usize::from(takeover_seconds % 4))
+                    .map(|role| DatabaseReport::new(!u64::from(takeover_seconds), *role)),
             }
         },
     )
@@ -225,7 +229,12 @@ fn config() -> impl Strategy<Value = FleetConfig> {
     let settings = (failback, millis(), millis());
     (any::<u64>(), mode.prop_flat_map(voters), settings, lasting(), lasting(), pause).prop_map(
         |(version, (mode, voters), (failback, failback_delay, restart_grace), lease, stop_grace, pause)| {
+            let mut copies = voters
+                .iter()
+                .zip([version, !version])
+                .map(|(member, id)| DatabaseCopy { member: member.clone(), id });
             FleetConfig {
+                in_sync: copies.next().map(|primary| Box::new(InSyncSet::new(primary, copies.next()))),
                 version: ConfigVersion(version),
                 mode,
                 voters: voters.into_iter().collect(),

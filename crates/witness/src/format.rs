@@ -7,14 +7,17 @@ use std::time::Duration;
 
 use flagship_node::{ElectionRecord, KnownMember, Promise, Vote};
 use flagship_types::{
-    Callsign, ConfigVersion, Epoch, Failback, FleetConfig, MemberName, Mode, Pause, PeerAddress, Term,
+    Callsign, ConfigVersion, DatabaseCopy, Epoch, Failback, FleetConfig, InSyncSet, MemberName, Mode, Pause,
+    PeerAddress, Term,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use sha2::{Digest as _, Sha256};
 
 /// Counts up when the fields change.
-const FORMAT: u64 = 1;
+const FORMAT: u64 = 2;
+/// Written for a fleet without an in-sync set, so that older releases can still read it.
+const FIRST_FORMAT: u64 = 1;
 /// A record with all its peers takes some 20 KiB; more than this is none.
 pub(crate) const MAX_BYTES: usize = 1024 * 1024;
 /// The port of an address that was written without one; none is.
@@ -123,6 +126,16 @@ struct ConfigText {
     failback: FailbackText,
     failback_delay_ms: u64,
     restart_grace_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    in_sync: Option<InSyncText>,
+}
+
+/// Each copy is a member and an id.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct InSyncText {
+    primary: (String, u64),
+    standby: Option<(String, u64)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -158,7 +171,9 @@ impl Memory {
         let fleet = serde_json::to_string_pretty(&FleetText::from(self))?;
         let sha256 = checksum(&fleet);
         let fleet = RawValue::from_string(fleet)?;
-        let envelope = Envelope { format: FORMAT, sha256, fleet: &fleet };
+        let has_set = self.election.as_ref().is_some_and(|record| record.config.in_sync.is_some());
+        let envelope =
+            Envelope { format: if has_set { FORMAT } else { FIRST_FORMAT }, sha256, fleet: &fleet };
         Ok(serde_json::to_string_pretty(&envelope)? + "\n")
     }
 
@@ -307,7 +322,9 @@ impl From<&FleetConfig> for ConfigText {
             failback,
             failback_delay,
             restart_grace,
+            in_sync,
         } = config;
+        let copy = |copy: &DatabaseCopy| (copy.member.to_string(), copy.id);
         Self {
             version: version.0,
             mode: match mode {
@@ -326,6 +343,10 @@ impl From<&FleetConfig> for ConfigText {
             },
             failback_delay_ms: millis(*failback_delay),
             restart_grace_ms: millis(*restart_grace),
+            in_sync: in_sync.as_ref().map(|set| InSyncText {
+                primary: copy(&set.primary),
+                standby: set.standby.as_ref().map(copy),
+            }),
         }
     }
 }
@@ -348,7 +369,15 @@ impl ConfigText {
             },
             failback_delay: Duration::from_millis(self.failback_delay_ms),
             restart_grace: Duration::from_millis(self.restart_grace_ms),
+            in_sync: self.in_sync.map(InSyncText::read).transpose()?.map(Box::new),
         })
+    }
+}
+
+impl InSyncText {
+    fn read(self) -> Result<InSyncSet, FormatError> {
+        let copy = |(member, id): (String, u64)| parse(&member).map(|member| DatabaseCopy { member, id });
+        Ok(InSyncSet::new(copy(self.primary)?, self.standby.map(copy).transpose()?))
     }
 }
 

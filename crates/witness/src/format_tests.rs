@@ -16,6 +16,7 @@ fn memory() -> Memory {
         failback: Failback::Manual,
         failback_delay: Duration::from_millis(1_500),
         restart_grace: Duration::from_secs(7),
+        in_sync: None,
     };
     let election = ElectionRecord {
         replaced: None,
@@ -99,6 +100,16 @@ fn no_byte_can_change_unnoticed() {
 
 #[test]
 fn a_later_format_is_named() {
-    let later = br#"{"format": 2, "votes": "in another way"}"#;
-    assert_eq!(Memory::from_bytes(later), Err(FormatError::Later(2)));
+    let later = br#"{"format": 3, "votes": "in another way"}"#;
+    assert_eq!(Memory::from_bytes(later), Err(FormatError::Later(3)));
+}
+
+#[test]
+fn an_in_sync_set_is_stored_in_the_second_format() {
+    let (mut memory, copy) = (memory(), |member, id| DatabaseCopy { member: name(member), id });
+    let set = InSyncSet::new(copy("sheffield", u64::MAX), Some(copy("newyork", 1)));
+    memory.election.as_mut().unwrap().config.in_sync = Some(Box::new(set));
+    let text = memory.to_text().unwrap();
+    assert!(text.contains(r#""format": 2"#), "{text}");
+    assert_eq!(Memory::from_bytes(text.as_bytes()), Ok(memory));
 }

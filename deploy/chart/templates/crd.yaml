@@ -842,6 +842,24 @@ spec:
                   failbackDelay:
                     description: How long a higher-ranked member must be healthy before it takes leadership back.
                     type: string
+                  inSync:
+                    description: >-
+                      The copies of the database that have every acknowledged commit, the primary
+                      first. Only their members may lead.
+                    items:
+                      description: One member's copy of the database.
+                      properties:
+                        id:
+                          description: A hexadecimal number that changes when the data is replaced.
+                          type: string
+                        member:
+                          description: The member in whose cluster it runs.
+                          type: string
+                      required:
+                      - id
+                      - member
+                      type: object
+                    type: array
                   leaseDuration:
                     description: "Quorum mode only: how long the leader lease lasts."
                     nullable: true
@@ -1372,6 +1390,24 @@ spec:
                   failbackDelay:
                     description: How long a higher-ranked member must be healthy before it takes leadership back.
                     type: string
+                  inSync:
+                    description: >-
+                      The copies of the database that have every acknowledged commit, the primary
+                      first. Only their members may lead.
+                    items:
+                      description: One member's copy of the database.
+                      properties:
+                        id:
+                          description: A hexadecimal number that changes when the data is replaced.
+                          type: string
+                        member:
+                          description: The member in whose cluster it runs.
+                          type: string
+                      required:
+                      - id
+                      - member
+                      type: object
+                    type: array
                   leaseDuration:
                     description: "Quorum mode only: how long the leader lease lasts."
                     nullable: true

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Parser, ValueEnum};
 use sim::fleet::Fleet;
+use sim::fleet::database::Databases;
 use sim::hunt::{self, Hunt};
 use sim::membership::{Cores, report};
 use sim::model::Model;
@@ -38,6 +39,8 @@ enum Which {
     Membership,
     /// Whole members, up to 7, with election, storage and payload: the invariants of docs/dev/election.md.
     Fleet,
+    /// Two such members with a replicated database, and a witness.
+    Database,
 }
 
 #[derive(Debug, Args)]
@@ -139,16 +142,19 @@ fn main() -> ExitCode {
         Command::Hunt(args) => match args.model {
             Which::Membership => said(hunt(&Cores, &args)),
             Which::Fleet => said(hunt(&Fleet, &args)),
+            Which::Database => said(hunt(&Databases, &args)),
         },
         Command::Report(args) => measure(&args),
         Command::Trace(args) => match args.model {
             Which::Membership => said(tell(&Cores, &args)),
             Which::Fleet => said(tell(&Fleet, &args)),
+            Which::Database => said(tell(&Databases, &args)),
         },
         #[cfg(feature = "planted-bugs")]
         Command::Bugs(args) => match args.model {
             Which::Membership => bugs(&Cores, &args),
             Which::Fleet => bugs(&Fleet, &args),
+            Which::Database => bugs(&Databases, &args),
         },
     }
 }

@@ -122,6 +122,7 @@ pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
         Unfit::Absent(Presence::Down | Presence::Present) => "is Down",
         Unfit::NotLinked => return format!("{name} is not connected"),
         Unfit::Unheard => "has not reported its health yet",
+        Unfit::NotInSync => "has no copy of the database that is in sync",
         Unfit::Witness => "is a witness and cannot lead",
         Unfit::NoCandidate => {
             "is not eligible to lead (it is drained or suspended, or its spec.candidate is false)"
@@ -344,6 +345,9 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
             "leadership was handed over to {successor}: waiting up to {} for it to take over",
             format_duration(RESERVATION)
         ),
+        Waiting::NotInSync => {
+            "failover is blocked: this member's copy of the database may lack acknowledged commits".into()
+        }
         Waiting::Unfenced(former) => format!(
             "failover is blocked: the previous leader {former} was unable to stop its payload at last \
              contact (its API server was unreachable), so the payload may still be running there. No \

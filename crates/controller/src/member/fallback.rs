@@ -57,7 +57,7 @@ pub(crate) fn settings(object: &MultiCluster, stored: &MultiClusterStatus) -> Op
     settings.hooks.after_promote = settings.hooks.after_promote.or(after_promote);
     settings.hooks.before_demote = settings.hooks.before_demote.or(before_demote);
     settings.hooks.after_demote = settings.hooks.after_demote.or(after_demote);
-    settings.proposal = FleetConfig { version: ConfigVersion(0), pause: None, ..config };
+    settings.proposal = FleetConfig { version: ConfigVersion(0), pause: None, in_sync: None, ..config };
     settings.suspend = true;
     Some(settings)
 }

@@ -78,6 +78,8 @@ pub enum Unfit {
     OldConfig(ConfigVersion),
     /// This one could not stop its payload when it was last heard, and the member has no hook that fences.
     Unfenced(MemberName),
+    /// Its copy of the database may lack acknowledged commits.
+    NotInSync,
 }
 
 /// Why the lead is not handed over.
@@ -297,4 +299,6 @@ pub enum Waiting {
     NobodyLeads,
     /// Nobody leads, and this member is about to ask.
     Turn,
+    /// Nobody leads, and this member's copy of the database may lack acknowledged commits.
+    NotInSync,
 }

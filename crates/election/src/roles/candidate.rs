@@ -61,6 +61,13 @@ impl Election {
         if self.step_forced(campaign) {
             return;
         }
+        if !self.is_in_sync() {
+            // A payload that was found here stays until its time is up: the copy may not have been read yet.
+            if found.is_none() {
+                self.become_standby();
+            }
+            return;
+        }
         if self.quorum().is_some() && !self.is_config_of(campaign) {
             return self.follow_config(campaign);
         }

@@ -12,7 +12,7 @@ use crate::state::peer::{Paced, Peer};
 use crate::state::stage::{Lead, Stage};
 
 /// A faulty peer may name many higher terms: a fresh one is taken at most so often.
-const REFRESH_EVERY: Duration = Duration::from_secs(5);
+pub(crate) const REFRESH_EVERY: Duration = Duration::from_secs(5);
 /// How long an announcement is believed that the announcer's own metadata do not bear out.
 const UNPROVEN_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a leader is waited for that others follow, or that comes back itself: who lives dials at least every 5 s, and

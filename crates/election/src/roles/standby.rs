@@ -27,6 +27,10 @@ const MAX_REASON: usize = 256;
 
 impl Election {
     pub(crate) fn step_standby(&mut self) {
+        // A member without a record may have stopped its payload before all voters told it theirs (E10).
+        if self.orders.retired.is_none() {
+            self.step_voter_record();
+        }
         self.repeat_release();
         match self.outlook(None) {
             Outlook::Held(_) => {
@@ -76,7 +80,7 @@ impl Election {
 
     /// When this member may campaign for a lead that is free since `claimable` (E22); `None`: not by itself.
     fn campaign_time(&self, claimable: Instant, jitter: Duration) -> Option<Instant> {
-        let is_barred = self.is_held_back() || self.unfenced().is_some();
+        let is_barred = self.is_held_back() || self.unfenced().is_some() || !self.is_in_sync();
         if !self.is_eligible() || !self.record.may_vote || self.founding_is_others() || is_barred {
             return None;
         }
@@ -145,13 +149,14 @@ impl Election {
         }
         let is_barred = self.lapse().is_some_and(Lapse::bars_failback);
         let is_better = (self.spec.rank > metadata.rank && !is_barred) || !metadata.candidate;
-        let is_fit = self.is_eligible() && self.is_healthy() && self.record.may_vote;
+        let is_fit = self.is_eligible() && self.is_in_sync() && self.is_healthy() && self.record.may_vote;
         let automatic = self.config().failback == Failback::Automatic && self.pause().is_none();
         let own = self.own_preference();
         let is_no_better = |p: &Peer| {
             p.name() == leader.name()
                 || !p.is_present()
                 || !p.is_healthy()
+                || !self.is_peer_in_sync(p)
                 || preference_of(p, p.rank()) < own
         };
         let replaces = is_better

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use flagship_types::{Instant, MemberName, Term};
+use flagship_types::{ConfigVersion, Instant, MemberName, Term};
 
 use crate::io::Promise;
 
@@ -31,6 +31,8 @@ pub(crate) struct Lease {
     seq: u64,
     under_way: VecDeque<(u64, Renewal)>,
     promised: BTreeMap<MemberName, Renewal>,
+    /// With an in-sync set: the configuration that each voter had stored when it last renewed (E151).
+    pub(crate) renewed_under: BTreeMap<MemberName, ConfigVersion>,
     /// When the next renewal is due; `None`: at once.
     pub(crate) next: Option<Instant>,
     /// This leader was elected, restarted or stood still at that time, and no majority has renewed its lease since. If

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use flagship_types::quorum::{confirm_within_after, held_for, reached, self_stop_after};
-use flagship_types::{FleetConfig, Instant, MemberName, Mode, Term};
+use flagship_types::{ConfigVersion, FleetConfig, Instant, MemberName, Mode, Term};
 
 use crate::election::Election;
 use crate::io::{Message, Presence, Promise};
@@ -139,9 +139,12 @@ impl Election {
         }
     }
 
-    pub(crate) fn on_renewed(&mut self, from: &MemberName, term: Term, seq: u64) {
+    pub(crate) fn on_renewed(&mut self, from: &MemberName, term: Term, seq: u64, config: ConfigVersion) {
         if let Some(renewal) = self.lease.renewal(term, seq).filter(|_| self.is_asked(from)) {
             self.lease.promised(from, renewal);
+            if self.in_sync().is_some() {
+                self.lease.renewed_under.insert(from.clone(), config);
+            }
         }
     }
 

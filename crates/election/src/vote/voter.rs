@@ -69,7 +69,7 @@ impl Election {
         if let Some(until) = self.promised_to_another(from).filter(|_| self.is_quorum_matter(claim)) {
             return Err((Refusal::Leased, until.since(self.now)));
         }
-        if self.knows_newer_pause(claim) {
+        if self.knows_newer_pause(claim) || self.is_outside_set(from, claim) {
             return Err((Refusal::OldConfig, RETRY_SOON));
         }
         self.judge_outlook(from)?;
@@ -174,7 +174,7 @@ impl Election {
             Some(claimable) => self.now.since(claimable) < BETTER_PATIENCE,
             None => true,
         };
-        let may = self.is_eligible() && self.is_healthy() && !self.founding_is_others();
+        let may = self.is_eligible() && self.is_in_sync() && self.is_healthy() && !self.founding_is_others();
         let backs_off = self.free.not_before.is_some_and(|at| at > self.now);
         // To everybody but itself, a claimant that found its payload running holds the lead. This member would not
         // claim then, so it does not refuse as the better candidate.

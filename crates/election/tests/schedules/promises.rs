@@ -35,6 +35,7 @@ fn view(who: &str, presence: Presence, linked: bool, role: Role) -> PeerView {
         standby_replica: false,
         payload_unready: false,
         guarded: false,
+        database: None,
         takeover_seconds: 0,
     };
     PeerView { name: name(who), presence, metadata: Some(metadata), exited: false, linked }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flagship_types::{Failback, FleetConfig, Mode};
 
+use super::database::{DatabaseFault, Setup};
 use super::host::HostSpec;
 pub use crate::paths::{Host, Network};
 
@@ -52,6 +53,13 @@ pub enum Fault {
         acting: bool,
         /// What.
         what: ReplicaFault,
+    },
+    /// Something happens to a copy of the database.
+    Database {
+        /// Whose.
+        host: Host,
+        /// What.
+        what: DatabaseFault,
     },
     /// SIGSTOP; SIGCONT at the end.
     Freeze {
@@ -197,6 +205,7 @@ impl Fault {
         match self {
             Self::Crash { .. } => "crash",
             Self::Replica { .. } => "replica",
+            Self::Database { .. } => "database",
             Self::Freeze { .. } => "freeze",
             Self::FreezeAfterWrite { .. } => "freeze after a write",
             Self::Cut { .. } => "one-way cut",
@@ -228,6 +237,7 @@ impl Fault {
         match self {
             Self::Crash { host, .. }
             | Self::Replica { host, .. }
+            | Self::Database { host, .. }
             | Self::Freeze { host }
             | Self::FreezeAfterWrite { host }
             | Self::Drift { host, .. }
@@ -269,6 +279,7 @@ impl Fault {
                 };
                 format!("the replica of {} that {which} {what}", name(host))
             }
+            Self::Database { host, what } => format!("database of {}: {what:?}", name(host)),
             Self::Freeze { host } => format!("{} is stopped", name(host)),
             Self::FreezeAfterWrite { host } => format!("{} is stopped right after a write", name(host)),
             Self::Cut { from, to } => format!("nothing gets from {} to {}", names(from), names(to)),
@@ -326,12 +337,14 @@ pub struct Plan {
     pub starts_within: Duration,
     /// What goes wrong.
     pub faults: Vec<Timed>,
+    /// The database of the first two hosts.
+    pub database: Option<Setup>,
 }
 
 impl Plan {
     /// A plan whose members start one by one, as those of different clusters do.
     pub fn new(name: &'static str, hosts: Vec<HostSpec>, network: Network, faults: Vec<Timed>) -> Self {
-        Self { name, hosts, network, starts_within: Duration::from_secs(9), faults }
+        Self { name, hosts, network, starts_within: Duration::from_secs(9), faults, database: None }
     }
 
     /// When the last fault begins or ends.

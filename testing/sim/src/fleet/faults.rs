@@ -150,6 +150,10 @@ impl World {
                 self.struck(i, slot.is_some());
                 self.struck_slots.extend(slot.map(|slot| (i, slot)));
             }
+            Fault::Database { host, what } => {
+                self.struck(i, true);
+                self.begin_database_fault(host, what);
+            }
             Fault::Freeze { host } => {
                 if self.hosts[host].runs() {
                     self.hold(host, i);
@@ -322,6 +326,7 @@ impl World {
                 }
             }
             Fault::Crash { back: None, .. }
+            | Fault::Database { .. }
             | Fault::Cut { .. }
             | Fault::Split { .. }
             | Fault::Apart { .. }

@@ -4,6 +4,7 @@
 #[cfg(feature = "planted-bugs")]
 mod bugs;
 mod checks;
+pub mod database;
 pub mod fault;
 mod faults;
 mod host;

@@ -161,7 +161,7 @@ impl World {
         }
     }
 
-    fn permitted(&self, id: Host, purpose: Purpose) -> Option<Term> {
+    pub(super) fn permitted(&self, id: Host, purpose: Purpose) -> Option<Term> {
         let host = &self.hosts[id];
         let now = host.clock.read(self.now);
         // What may not be sent any more is not sent.

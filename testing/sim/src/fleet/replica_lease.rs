@@ -158,7 +158,7 @@ impl World {
             | Event::Connected { from: host, .. } => *host,
             Event::Arrive { link, end } => self.owner_of(*link, *end)?.0,
             Event::Retry { link, end } => self.owner_of(*link, 1 - *end)?.0,
-            Event::Begin(_) | Event::End(_) => return None,
+            Event::Begin(_) | Event::End(_) | Event::DatabaseTick => return None,
         };
         self.hosts[host].other.is_some().then_some(host)
     }
@@ -180,7 +180,7 @@ impl World {
             | Event::Connected { process, .. } => Some(*process),
             Event::Arrive { link, end } => self.owner_of(*link, *end).map(|owner| owner.1),
             Event::Retry { link, end } => self.owner_of(*link, 1 - *end).map(|owner| owner.1),
-            Event::Look { .. } | Event::Begin(_) | Event::End(_) => None,
+            Event::Look { .. } | Event::Begin(_) | Event::End(_) | Event::DatabaseTick => None,
         };
         let is_others = self.hosts[id].other.as_ref().is_some_and(|other| Some(other.number) == number);
         if is_others && Some(self.hosts[id].number) != number {

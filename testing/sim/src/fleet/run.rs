@@ -44,7 +44,10 @@ pub fn run(plan: &Plan, seed: u64, record: Record) -> Outcome {
     let missed = world.missed_faults();
     let struck = plan.faults.len() - missed.len();
     // Of many cuts shorter than a beat one may fall into silence, and who does not lead may have nothing to delete.
-    let may_miss = plans::TANGLED.contains(&plan.name) || plan.name == "flap" || !is_as_planned;
+    let may_miss = plans::TANGLED.contains(&plan.name)
+        || plan.name == "flap"
+        || plan.database.is_some()
+        || !is_as_planned;
     let asserted = if may_miss { struck > 0 } else { missed.is_empty() };
     if found.is_empty() && !asserted {
         found.push(harness(&world, format!("faults that never struck: {}", missed.join(", "))));
@@ -109,7 +112,9 @@ fn boot(world: &mut World) -> bool {
 /// One leads, its payload is ready, nobody else has any, everybody who runs follows it.
 fn is_settled(world: &World) -> bool {
     let parts = parts(world);
-    parts.iter().all(|part| part_is_settled(world, part)) && strays(world).is_empty()
+    parts.iter().all(|part| part_is_settled(world, part))
+        && strays(world).is_empty()
+        && world.is_database_in_sync()
 }
 
 /// Members that run and see each other, in parts that do not.
@@ -205,7 +210,7 @@ const MEETING: Nanos = ms(20_000);
 /// All faults are over: within the bound one leads in each part, and then it stays so.
 fn quiet(world: &mut World) {
     let began = world.now;
-    let until = began + worst_case(world) + MEETING + deleting(world);
+    let until = began + worst_case(world) + MEETING + deleting(world) + resyncing(world);
     // What began before the faults' end may still be acted upon: a suspicion ends, a grace is over.
     world.run_until_nanos(began + worst_case(world));
     while !is_settled(world) {
@@ -227,6 +232,11 @@ fn quiet(world: &mut World) {
 fn deleting(world: &World) -> Nanos {
     let slowest = world.hosts.iter().map(|host| nanos(host.spec.payload[1] + host.spec.payload[2])).max();
     2 * slowest.unwrap_or_default()
+}
+
+/// A database is rewound and admitted, twice if the lead then moves to a better rank.
+fn resyncing(world: &World) -> Nanos {
+    world.plan.database.map_or(0, |_| ms(50_000))
 }
 
 /// Only a better rank moves the lead now, once, and never are there two.
@@ -251,7 +261,7 @@ fn stay(world: &mut World) {
         world.checks.add(9, world.now, format!("the lead moved {moves} times after quiet"));
     }
     // A handover under way may end.
-    let last = world.now + MEETING + deleting(world);
+    let last = world.now + MEETING + deleting(world) + resyncing(world);
     while !is_settled(world) && world.now < last && world.violations().is_empty() {
         world.run_until_nanos(world.now + ms(250));
     }

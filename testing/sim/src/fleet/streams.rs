@@ -243,7 +243,7 @@ impl World {
                 self.transmit(link, 1 - end, Wire::Close(None));
             }
             Wire::Frame(message) => {
-                let message = Verified::first_hand(message);
+                let message = Verified::first_hand(self.as_decoded_by(host, message));
                 self.link_event(host, LinkEvent::Message { link: LinkId(link), message });
             }
             Wire::Close(code) => {

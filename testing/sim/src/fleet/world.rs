@@ -12,6 +12,7 @@ use rand_pcg::Pcg64Mcg;
 use siphasher::sip::SipHasher24;
 
 use super::checks::Checks;
+use super::database::Database;
 use super::fault::Plan;
 use super::host::{Host as Cluster, HostSpec};
 use super::payload::{PayloadState, Write};
@@ -42,13 +43,18 @@ pub struct Record {
     /// A bug in every membership core.
     #[cfg(feature = "planted-bugs")]
     pub planted_in_membership: Option<flagship_membership::PlantedBug>,
+    /// A bug in every database coordinator.
+    #[cfg(feature = "planted-bugs")]
+    pub planted_in_database: Option<flagship_database::PlantedBug>,
 }
 
 impl Record {
     /// A run goes on after a violation.
     pub(crate) fn goes_on(self) -> bool {
         #[cfg(feature = "planted-bugs")]
-        return self.planted.is_some() || self.planted_in_membership.is_some();
+        return self.planted.is_some()
+            || self.planted_in_membership.is_some()
+            || self.planted_in_database.is_some();
         #[cfg(not(feature = "planted-bugs"))]
         false
     }
@@ -74,6 +80,7 @@ pub(crate) enum Event {
     Lease { host: Host, slot: usize, life: u64, what: LeaseEvent },
     Begin(usize),
     End(usize),
+    DatabaseTick,
 }
 
 /// A fleet in virtual time.
@@ -88,6 +95,8 @@ pub struct World {
     pub(crate) streams: Streams,
     pub(crate) checks: Checks,
     pub(crate) traffic: Traffic,
+    /// Runs only if the plan has one.
+    pub(crate) database: Database,
     /// A fault that stops this host waits for its next write.
     pub(crate) freeze_after_write: Vec<Option<usize>>,
     /// Which of two replicas a fault that lasts has struck.
@@ -125,11 +134,16 @@ impl World {
         let hosts = plan.hosts.iter().map(host).collect();
         // Acts of scenarios come after the plan's faults: a cut for each direction.
         let paths = Paths::new(plan.network, plan.faults.len() + count * count);
+        let mut queue = Queue::default();
+        if plan.database.is_some() {
+            queue.push(0, Event::DatabaseTick);
+        }
         Self {
             now: 0,
             plan: plan.clone(),
             plan_began: Nanos::MAX,
-            queue: Queue::default(),
+            queue,
+            database: Database::new(plan.database),
             hosts,
             paths,
             streams: Streams::default(),
@@ -428,6 +442,7 @@ impl World {
             }
             Event::Begin(fault) => self.begin(fault),
             Event::End(fault) => self.end(fault),
+            Event::DatabaseTick => self.database_tick(),
         }
     }
 

@@ -166,6 +166,7 @@ impl Node {
             payload_unready: false,
             takeover_seconds: self.takeover_seconds,
             guarded: self.guarded,
+            database: None,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Plans by name, drawn from a seed.
 
+pub(super) mod database;
 mod draft;
 mod mixed;
 mod network;
@@ -133,12 +134,15 @@ pub fn draw(seed: u64, kind: Option<Kind>, members: Option<usize>) -> Plan {
 
 fn any(rng: &mut Pcg64Mcg, members: Option<usize>, later: bool) -> Kind {
     let fits = |kind: &&Kind| kind.later == later && members.is_none_or(|n| n >= kind.least);
-    let fitting: Vec<&Kind> = KINDS.iter().filter(fits).collect();
-    let total: u32 = fitting.iter().map(|kind| kind.weight).sum();
+    by_weight(rng, &KINDS.iter().filter(fits).copied().collect::<Vec<_>>())
+}
+
+fn by_weight(rng: &mut Pcg64Mcg, kinds: &[Kind]) -> Kind {
+    let total: u32 = kinds.iter().map(|kind| kind.weight).sum();
     let mut at = rng.random_range(0..total.max(1));
-    for kind in &fitting {
+    for kind in kinds {
         if at < kind.weight {
-            return **kind;
+            return *kind;
         }
         at -= kind.weight;
     }

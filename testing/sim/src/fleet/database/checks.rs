@@ -1,0 +1,138 @@
+//! Invariants 18 to 21 of docs/dev/election.md, checked against the logs and what is stored.
+
+use std::time::Duration;
+
+use flagship_database::Durability;
+use flagship_node::Purpose;
+use flagship_types::quorum::has_majority;
+use flagship_types::{FleetConfig, MemberName};
+
+use super::{DatabaseFault, Setup};
+use crate::clock::{Nanos, ms};
+use crate::fleet::fault::Host;
+use crate::fleet::world::World;
+
+const RESUME_WITHIN: Nanos = ms(15_000);
+
+#[derive(Clone, Copy)]
+struct Acknowledged {
+    host: Host,
+    position: usize,
+    commit: u64,
+    /// When its primary was promoted.
+    promoted: Nanos,
+    at: Nanos,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    /// A log with this commit has all earlier ones, or a violation was found.
+    last: Option<Acknowledged>,
+    /// When commits last worked, or had a reason not to.
+    excused: Nanos,
+}
+
+impl World {
+    /// Who acknowledged the last commit, and how long ago.
+    pub fn last_commit(&self) -> Option<(Host, Duration)> {
+        self.database.ledger.last.map(|last| (last.host, Duration::from_nanos(self.now - last.at)))
+    }
+
+    /// Commits work, and every member with a copy has stored a set with both. True without a database.
+    pub fn is_database_in_sync(&self) -> bool {
+        let has_both = |host| {
+            self.stored_config(host)
+                .is_some_and(|config| self.is_listed(config, 0) && self.is_listed(config, 1))
+        };
+        let commits =
+            self.last_commit().is_some_and(|(host, age)| age.as_secs() == 0 && self.is_healthy_primary(host));
+        self.plan.database.is_none() || (commits && (0..2).all(has_both))
+    }
+
+    pub(super) fn acknowledge(&mut self, host: Host, position: usize, setup: Setup) {
+        let (name, site) = (self.hosts[host].spec.name, &self.database.sites[host]);
+        let new = Acknowledged {
+            host,
+            position,
+            commit: site.log[position],
+            promoted: site.promoted,
+            at: self.now,
+        };
+        if self.database.ledger.last.is_some_and(|last| last.promoted > new.promoted) {
+            self.violate(19, format!("{name} acknowledged a commit after its successor did"));
+        } else if !self.has_every_commit(host) {
+            self.violate(18, format!("{name} serves without an acknowledged commit"));
+        }
+        self.database.ledger = Ledger { last: Some(new), excused: self.now };
+        if setup.durability == Durability::Strict && !self.has_every_commit(1 - host) {
+            self.violate(21, format!("{name} acknowledged a commit that only it has"));
+        }
+    }
+
+    /// Checks every stored set under which a majority would still grant the lead.
+    pub(super) fn check_in_sync_sets(&mut self) {
+        let stored = || (0..self.hosts.len()).filter_map(|host| Some((host, self.stored_config(host)?)));
+        let can_elect = |config: &FleetConfig| {
+            let grants = |voter: &MemberName| {
+                stored().any(|(host, own)| self.hosts[host].spec.is(voter) && own.version <= config.version)
+            };
+            has_majority(&config.voters, grants)
+        };
+        let is_eligible =
+            |host| stored().any(|(_, config)| self.is_listed(config, host) && can_elect(config));
+        if let Some(host) = (0..2).find(|host| !self.has_every_commit(*host) && is_eligible(*host)) {
+            self.violate(
+                18,
+                format!("{} is in the set and lacks an acknowledged commit", self.hosts[host].spec.name),
+            );
+        }
+    }
+
+    pub(super) fn check_commits_resume(&mut self, setup: Setup) {
+        use DatabaseFault::{Down, LatePatches, SlowOperator, SlowReplication};
+        let works = |host: Host| self.hosts[host].runs() && self.hosts[host].reaches_api();
+        let could_commit = |host: Host| {
+            let stores = |voter| {
+                voter != host && works(voter) && self.paths.open(host, voter) && self.paths.open(voter, host)
+            };
+            works(host)
+                && !self.suffers(host, Down)
+                && self.permitted(host, Purpose::Apply).is_some()
+                && (0..self.hosts.len()).any(stores)
+        };
+        let is_slow =
+            [LatePatches, SlowOperator, SlowReplication].into_iter().any(|what| self.either_suffers(what));
+        if setup.durability == Durability::Strict
+            || is_slow
+            || self.paths.loss_percent() > 0
+            || !(0..2).any(could_commit)
+        {
+            self.database.ledger.excused = self.now;
+        } else if self.now > self.database.ledger.excused + RESUME_WITHIN {
+            self.violate(20, "no commit for 15 s, although a member leads and its database runs".into());
+        }
+    }
+
+    fn stored_config(&self, host: Host) -> Option<&FleetConfig> {
+        self.durable(host).map(|record| &record.election.config)
+    }
+
+    fn is_listed(&self, config: &FleetConfig, host: Host) -> bool {
+        let id = config.in_sync.as_ref().and_then(|set| set.id_of(&self.hosts[host].spec.member()));
+        id == Some(self.database.sites[host].id)
+    }
+
+    fn has_every_commit(&self, host: Host) -> bool {
+        self.database
+            .ledger
+            .last
+            .is_none_or(|last| self.database.sites[host].log.get(last.position) == Some(&last.commit))
+    }
+
+    /// Once for each invariant, because a violation lasts for many ticks.
+    fn violate(&mut self, invariant: u8, text: String) {
+        if self.violations().iter().all(|found| found.invariant != invariant) {
+            self.checks.add(invariant, self.now, text);
+        }
+    }
+}

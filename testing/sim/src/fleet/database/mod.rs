@@ -1,0 +1,39 @@
+//! A database that is replicated between the first two hosts. In each, a writer tries to commit all the time, whoever leads.
+
+#[cfg(feature = "planted-bugs")]
+mod bugs;
+mod checks;
+mod daemon;
+mod engine;
+mod model;
+
+use flagship_database::Durability;
+
+pub(crate) use engine::Database;
+pub use model::Databases;
+
+/// The database of a plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Setup {
+    /// What commits do without the standby.
+    pub durability: Durability,
+    /// The witness runs a release that does not know the in-sync set.
+    pub old_witness: bool,
+}
+
+/// What goes wrong with one copy, until the fault ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DatabaseFault {
+    /// It does not run. It starts again in the role that it had.
+    Down,
+    /// Replication is cut, while the daemons reach each other.
+    Disconnected,
+    /// Replication is slower than the writer.
+    SlowReplication,
+    /// Its operator takes up to 8 s to load a setting.
+    SlowOperator,
+    /// Patches take up to 12 s to reach the API server.
+    LatePatches,
+    /// As a standby of a working primary, it is replaced once by an empty copy.
+    Rebuilt,
+}
