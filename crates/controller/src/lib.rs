@@ -7,7 +7,7 @@
 //! - `daemon`: what the daemon hands in, and what all tasks share
 //! - `api`: talking to the API server, and what happened, or does not, in words
 //! - `replica`: which replica of the daemon acts, and which one waits
-//! - `payload`: promote, demote, drift, write permits, hooks, the guard, and what was left behind
+//! - `payload`: promote, demote, drift, write permits, hooks, the guard, the database, and what was left behind
 //! - `fencing`: the API server's own check of who may write the payload
 //! - `traffic`: Services that follow the lead
 //! - `conditions`: the status for people
@@ -38,6 +38,7 @@ mod api {
     pub(crate) mod watches;
 }
 mod conditions {
+    pub(crate) mod database;
     pub(crate) mod fleet;
     pub(crate) mod guard;
     pub(crate) mod link_failures;
@@ -110,6 +111,7 @@ mod payload {
     pub(crate) mod arrivals;
     pub(crate) mod connection;
     pub(crate) mod contest;
+    pub(crate) mod database;
     pub(crate) mod demote;
     pub(crate) mod discovery;
     pub(crate) mod drift;

@@ -1,14 +1,17 @@
-//! Decides the role of a member's copy of a replicated database, and which copies are in sync. Sans-IO: it knows neither
-//! Kubernetes nor any database.
+//! A replicated database whose primary follows the leader. Sans-IO.
 //!
-//! The rules are in `docs/dev/election.md` (E155 to E159).
+//! - `coordinator` decides the role of a member's copy, and which copies are in sync. It knows no particular database.
+//! - `preset` translates between those decisions and one operator's object.
+//!
+//! The rules are in `docs/dev/election.md`, from E150 on.
 
-mod admission;
 mod coordinator;
 mod observation;
 mod planted;
+mod preset;
 
-pub use coordinator::{Action, Coordinator, Durability};
+pub use coordinator::{Action, Coordinator, Policy};
 pub use observation::{Observation, Probe, Replication, Settings};
 #[cfg(feature = "planted-bugs")]
 pub use planted::PlantedBug;
+pub use preset::{FIELD_MANAGER, Names, ObjectType, Preset, ROLE_ANNOTATION, Rewind, Site, stored_peer};

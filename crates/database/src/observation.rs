@@ -1,35 +1,77 @@
 //! What a member sees of its copy.
 
 /// The part of the database object that Flagship writes. Each setting takes effect later, and independently.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settings {
     /// The copy takes writes.
     pub primary: bool,
     /// Its commits wait for the other copy.
     pub wait: bool,
+    /// Flagship has stopped it.
+    pub halt: bool,
+    /// Its promotion waits for the log up to the set's token.
+    pub token: bool,
 }
 
-/// The database object, and a probe that was made after reading it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The database object, and a probe that was made after reading it. The default is an object that has not been read.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub struct Observation {
-    /// The copy's id.
+    /// See [`flagship_types::DatabaseReport::id`].
     pub id: u64,
+    /// See [`flagship_types::DatabaseReport::instance`]. It does not change while the object says primary.
+    pub instance: u64,
+    /// A hash of the system identifier; 0 if unknown.
+    pub identity: u64,
     /// Counts Flagship's writes to the object.
     pub writes: u64,
     /// What the object says.
     pub settings: Settings,
+    /// Writing the same settings would change the object.
+    pub outdated: bool,
+    /// The token of the last demotion, once the operator has issued it.
+    pub token: Option<String>,
+    /// The operator is demoting the copy.
+    pub changing: bool,
+    /// The object still says to create a new database.
+    pub founding: bool,
+    /// The object has everything that the preset requires.
+    pub fit: bool,
+    /// It has enough of that for a first write.
+    pub adoptable: bool,
+    /// A recent dry run of the opposite role passed.
+    pub writable: bool,
+    /// The operator is about to restart the database.
+    pub restart_pending: bool,
     /// What the running database says.
     pub probe: Probe,
 }
 
 /// The answer of the running database.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Probe {
-    /// None, or one that was not understood.
+    /// There was none.
+    #[default]
     Unknown,
+    /// There was none, and the operator too says that the copy does not run.
+    Down,
+    /// It was not understood, or the request was forbidden.
+    Unreadable,
+    /// The object does not exist.
+    Missing,
+    /// The copy has no data, and waits for that of the other.
+    Empty,
+    /// Its pod runs, but the database has been stopped.
+    Stopped {
+        /// It would start as a primary.
+        primary: bool,
+    },
     /// It takes no writes.
-    Standby,
+    Standby {
+        /// The end of its log.
+        position: u64,
+    },
     /// It takes writes, and perhaps streams them to the other copy.
     Primary(Option<Replication>),
 }
@@ -46,10 +88,16 @@ pub struct Replication {
 }
 
 impl Observation {
-    pub(crate) fn replication(&self) -> Option<Replication> {
-        match self.probe {
-            Probe::Primary(replication) => replication,
-            Probe::Unknown | Probe::Standby => None,
-        }
+    /// The stream to the other copy.
+    pub fn replication(&self) -> Option<Replication> {
+        if let Probe::Primary(replication) = self.probe { replication } else { None }
+    }
+
+    pub(crate) fn takes_writes(&self) -> bool {
+        matches!(self.probe, Probe::Primary(_))
+    }
+
+    pub(crate) fn position(&self) -> Option<u64> {
+        if let Probe::Standby { position } = self.probe { Some(position) } else { None }
     }
 }

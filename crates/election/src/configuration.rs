@@ -169,8 +169,8 @@ impl Election {
         if wanted.same_settings(own) && own.version > ConfigVersion(0) {
             return None;
         }
-        // Without a majority to store it, the in-sync set would guarantee nothing.
-        if own.in_sync.is_some() && wanted.mode != Mode::Quorum {
+        // The standby leaves the in-sync set first, while a majority still stores that.
+        if own.in_sync.as_ref().is_some_and(|set| set.standby.is_some()) && wanted.mode != Mode::Quorum {
             return None;
         }
         let voters = self.next_voters().ok()?;

@@ -18,13 +18,18 @@ impl Election {
     /// good: exactly those that are not reachable and might lead.
     pub fn may_force_lead(&self, above: Term, stopped: &[MemberName]) -> Result<Term, NoForce> {
         match &self.stage {
+            Stage::Leader(lead) if self.is_promotion_blocked() => {
+                self.forced_set()?;
+                return self.judge_stopped(stopped).map(|()| lead.term);
+            }
             Stage::Leader(_) => return Err(NoForce::LeadsAlready),
             Stage::Stopping(_) => return Err(NoForce::StopsAlready),
             Stage::Joining(_) | Stage::Standby | Stage::Candidate(_) => {}
         }
-        if !self.is_eligible() || (self.in_sync().is_some() && self.database.is_none()) {
+        if !self.is_eligible() {
             return Err(NoForce::NoCandidate);
         }
+        self.forced_set()?;
         if !self.record.may_vote {
             return Err(NoForce::NoRecord);
         }
@@ -70,6 +75,9 @@ impl Election {
             Err(because) => return self.event(Event::ForceRefused { because }),
         };
         self.event(Event::Forcing { term, stopped: stopped.to_vec() });
+        if matches!(self.stage, Stage::Leader(_)) {
+            return self.write_set(self.forced_set().ok().flatten());
+        }
         let led = self.followed.term;
         for name in stopped {
             if let Some(peer) = self.peers.get_mut(name) {
@@ -108,14 +116,14 @@ impl Election {
 
     fn configure_by_force(&mut self, term: Term) {
         let mut config = self.record.config.clone();
+        config.in_sync = self.forced_set().ok().flatten().map(Box::new);
         if config.mode == Mode::Quorum {
             // It leads by its own vote. The other voters come back one at a time, as with any change of voters.
             config.voters = vec![self.me.clone()];
-            config.in_sync = self.forced_set();
         } else if self.leaving().is_some() {
             // Nobody whom the old voters elected is left, so nothing binds it any more.
             self.record.settle_config();
-        } else {
+        } else if config.in_sync.is_none() {
             return;
         }
         self.rewrite_config(term, config);

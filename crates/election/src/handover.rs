@@ -71,8 +71,10 @@ impl Election {
         if self.config().failback == Failback::Manual {
             return no(NotNow::Manual);
         }
-        let peer =
-            self.peers.get(to).filter(|p| p.can_succeed(ResignReason::Handover) && self.is_peer_in_sync(p));
+        let peer = self.peers.get(to).filter(|p| {
+            p.can_succeed(ResignReason::Handover)
+                && self.database_refuses(p, ResignReason::Handover).is_none()
+        });
         let Some((peer, metadata)) = peer.and_then(|peer| Some((peer, peer.metadata()?))) else {
             return no(NotNow::Unfit);
         };
@@ -210,8 +212,8 @@ impl Election {
         if !peer.can_succeed(reason) {
             return Some(why_unfit(peer));
         }
-        if !self.is_peer_in_sync(peer) {
-            return Some(Unfit::NotInSync);
+        if let Some(why) = self.database_refuses(peer, reason) {
+            return Some(why);
         }
         // An operator waits until the target knows what the fleet agreed on: it would lead under what was in force before.
         let version = self.record.config.version;

@@ -11,12 +11,12 @@
 //! belong to it.
 
 mod configuration;
+mod database;
 mod deprecated;
 mod election;
 mod fencing;
 mod force;
 mod handover;
-mod in_sync;
 mod io;
 mod messages;
 mod outlook;

@@ -42,8 +42,9 @@ impl Election {
                 self.on_record_reply(from, vote.as_ref(), term, &config);
             }
             Message::ConfigStored { version } => {
-                if let Some(peer) = self.peers.get_mut(from) {
-                    peer.config_stored = peer.config_stored.max(version);
+                if let Some(peer) = self.peers.get_mut(from).filter(|peer| peer.config_stored < version) {
+                    peer.config_stored = version;
+                    self.confirm_set_soon(from);
                 }
             }
         }

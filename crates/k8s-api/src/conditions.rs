@@ -37,6 +37,8 @@ pub enum ConditionType {
     Serving,
     /// The payload's pods stop themselves when the lease runs out. Present only while the guard is in use.
     Guarded,
+    /// A standby has every acknowledged commit. Present only with a database.
+    DatabaseInSync,
 }
 
 impl ConditionType {
@@ -56,6 +58,7 @@ impl ConditionType {
             Self::Followed => "Followed",
             Self::Serving => "Serving",
             Self::Guarded => "Guarded",
+            Self::DatabaseInSync => "DatabaseInSync",
         }
     }
 

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use flagship_types::{
-    ConfigVersion, DatabaseCopy, FleetConfig, InSyncSet, MemberName, Pause, format_duration, parse_duration,
-};
+use flagship_types::{ConfigVersion, FleetConfig, MemberName, Pause, format_duration, parse_duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::in_sync::InSyncStatus;
 use crate::settings::FieldError;
 use crate::status::exact_duration;
 
@@ -37,18 +36,9 @@ pub struct ConfigurationStatus {
     pub failback_delay: String,
     /// How long to wait for the leader's daemon to restart before failing over.
     pub restart_grace: String,
-    /// The copies of the database that have every acknowledged commit, the primary first. Only their members may lead.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub in_sync: Vec<DatabaseCopyStatus>,
-}
-
-/// One member's copy of the database.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
-pub struct DatabaseCopyStatus {
-    /// The member in whose cluster it runs.
-    pub member: String,
-    /// A hexadecimal number that changes when the data is replaced.
-    pub id: String,
+    /// The copies of the database that have every acknowledged commit. Only their members may lead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_sync: Option<Box<InSyncStatus>>,
 }
 
 /// An administrator has paused automatic failover and failback.
@@ -82,15 +72,7 @@ impl From<&FleetConfig> for ConfigurationStatus {
             failback: failback.into(),
             failback_delay: exact_duration(config.failback_delay),
             restart_grace: exact_duration(config.restart_grace),
-            in_sync: config
-                .in_sync
-                .iter()
-                .flat_map(|set| [&set.primary].into_iter().chain(&set.standby))
-                .map(|copy| DatabaseCopyStatus {
-                    member: copy.member.to_string(),
-                    id: format!("{:x}", copy.id),
-                })
-                .collect(),
+            in_sync: config.in_sync.as_deref().map(|set| Box::new(set.into())),
         }
     }
 }
@@ -132,29 +114,9 @@ impl ConfigurationStatus {
             failback,
             failback_delay: lasting(format!("{path}.failbackDelay"), &self.failback_delay)?,
             restart_grace: lasting(format!("{path}.restartGrace"), &self.restart_grace)?,
-            in_sync: self
-                .parse_in_sync()
-                .map_err(|error| FieldError::new(format!("{path}.inSync"), error))?
-                .map(Box::new),
+            in_sync: (self.in_sync.as_ref().map(|set| set.parse().map(Box::new)).transpose())
+                .map_err(|error| FieldError::new(format!("{path}.inSync"), error))?,
         })
-    }
-
-    fn parse_in_sync(&self) -> Result<Option<InSyncSet>, String> {
-        let copy = |DatabaseCopyStatus { member, id }: &DatabaseCopyStatus| {
-            let id =
-                u64::from_str_radix(id, 16).map_err(|_| format!("id {id:?} is not a hexadecimal number"))?;
-            MemberName::new(member)
-                .map(|member| DatabaseCopy { member, id })
-                .map_err(|error| error.to_string())
-        };
-        match &self.in_sync[..] {
-            [] => Ok(None),
-            [primary] => Ok(Some(InSyncSet::new(copy(primary)?, None))),
-            [primary, standby] if primary.member != standby.member => {
-                Ok(Some(InSyncSet::new(copy(primary)?, Some(copy(standby)?))))
-            }
-            _ => Err("must name one member, or two different ones".into()),
-        }
     }
 
     fn parse_voters(&self, mode: flagship_types::Mode, path: &str) -> Result<Vec<MemberName>, FieldError> {
@@ -193,23 +155,5 @@ fn lasting(path: String, text: &str) -> Result<Duration, FieldError> {
             Err(FieldError::new(path, format!("{text:?} is too long: must be at most {most}")))
         }
         Err(error) => Err(FieldError::new(path, error)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_in_sync_set_is_restored_or_refused() {
-        let copy = |member: &str, id| DatabaseCopy { member: member.parse().unwrap(), id };
-        for standby in [None, Some(copy("a", 0))] {
-            let in_sync = Some(Box::new(InSyncSet::new(copy("b", u64::MAX), standby)));
-            let config = FleetConfig { in_sync, ..FleetConfig::default() };
-            let mut status = ConfigurationStatus::from(&config);
-            assert_eq!(status.parse("status").unwrap(), config);
-            status.in_sync.push(status.in_sync[0].clone());
-            assert!(status.parse("status").unwrap_err().to_string().contains("status.inSync"));
-        }
     }
 }

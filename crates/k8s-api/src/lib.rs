@@ -7,6 +7,7 @@ pub mod conditions;
 #[allow(unreachable_pub, reason = "as below")]
 mod configuration;
 mod crd;
+mod database;
 mod destination;
 mod drain;
 #[allow(unreachable_pub, reason = "as below")]
@@ -16,6 +17,7 @@ mod guard;
 mod health;
 #[allow(unreachable_pub, reason = "as below")]
 mod hooks;
+mod in_sync;
 mod lockdown;
 mod marks;
 #[allow(unreachable_pub, reason = "as below")]
@@ -35,8 +37,9 @@ mod status;
 pub use advice::{RemedyStatus, WarningStatus};
 pub use cluster::ClusterSettings;
 pub use conditions::ConditionType;
-pub use configuration::{ConfigurationStatus, DatabaseCopyStatus, PauseStatus};
+pub use configuration::{ConfigurationStatus, PauseStatus};
 pub use crd::{crd, crd_yaml};
+pub use database::{DatabaseMemberStatus, DatabaseSpec, DatabaseStatus, Durability};
 pub use destination::Destination;
 pub use drain::{DRAINED_ANNOTATION, Drain};
 pub use follow::Follow;
@@ -46,6 +49,7 @@ pub use guard::{
 };
 pub use health::{GateKey, GateRef, HealthSettings, HealthSpec, MAX_GATES};
 pub use hooks::{FailurePolicy, Hook, HookPoint, HookSettings, HookSpec, HooksSpec};
+pub use in_sync::{DatabaseCopyStatus, InSyncStatus};
 pub use lockdown::{HookUrlPattern, Lockdown};
 pub use marks::{
     ADMIT_ANNOTATION, APPLIED_ANNOTATION, BY_RANK_ANNOTATION, Command, CommandError, DELETION_ANNOTATION,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use flagship_types::quorum::tolerated;
 use flagship_types::{Callsign, FleetConfig, MemberName, PeerAddress, Rank, parse_duration};
 
+use crate::database::DatabaseSpec;
 use crate::health::HealthSettings;
 use crate::hooks::HookSettings;
 use crate::spec::DEFAULT_PORT;
@@ -60,6 +61,8 @@ pub struct Settings {
     pub fenced: bool,
     /// Whether the payload's pods stop themselves when the lease runs out.
     pub guard: bool,
+    /// The database whose primary follows the leader.
+    pub database: Option<DatabaseSpec>,
     /// How often this member beats.
     pub beat_interval: Duration,
     /// The least silence before a member with one observer is suspected.
@@ -219,6 +222,7 @@ impl MultiClusterSpec {
         let sources = self.sources(&mut wrong);
         let health = self.health.settings(&mut wrong);
         let hooks = self.hooks.settings(&mut wrong);
+        self.check_database(&mut wrong);
         let (Some(callsign), true) = (callsign, wrong.is_empty()) else {
             return Err(wrong);
         };
@@ -238,6 +242,7 @@ impl MultiClusterSpec {
             proposal,
             fenced: self.election.fencing == Some(Fencing::AdmissionPolicy),
             guard: self.election.guard,
+            database: self.database.clone(),
             beat_interval,
             silence_floor,
             apply,

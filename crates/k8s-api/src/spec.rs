@@ -4,6 +4,7 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::MultiClusterStatus;
+use crate::database::{DatabaseSpec, NEEDS_QUORUM, NOT_REMOTE};
 use crate::follow::Follow;
 use crate::health::HealthSpec;
 use crate::hooks::HooksSpec;
@@ -20,6 +21,9 @@ const SAME_CLUSTER: &str = "(has(self.apply) && has(self.apply.kubeConfig) ? sel
 /// A payload in another cluster has no pods here, and is not at its daemon's address.
 const FOLLOW_ELSEWHERE: &str = "!has(self.follow) || !has(self.apply) || !has(self.apply.kubeConfig) || \
     self.follow.all(f, has(f.addresses) && !has(f.local))";
+
+const DATABASE_MODE: &str = "!has(self.database) || (has(self.database.durability) && self.database.durability == \
+    'Asynchronous') || (has(self.election) && has(self.election.mode) && self.election.mode == 'Quorum')";
 
 /// One cluster's membership in a fleet. All members with the same callsign elect a leader, and the leader
 /// runs the payload in its cluster.
@@ -66,6 +70,8 @@ const FOLLOW_ELSEWHERE: &str = "!has(self.follow) || !has(self.apply) || !has(se
     "with apply.kubeConfig the payload runs in a remote cluster, so each entry of follow must set \
      addresses and must not set local"
 ))]
+#[x_kube(validation = Rule::new(DATABASE_MODE).message(NEEDS_QUORUM))]
+#[x_kube(validation = Rule::new("!has(self.database) || !has(self.apply) || !has(self.apply.kubeConfig)").message(NOT_REMOTE))]
 #[serde(rename_all = "camelCase")]
 pub struct MultiClusterSpec {
     /// The address that the daemon listens on for this member: an IP address of its host. If empty, it
@@ -150,6 +156,9 @@ pub struct MultiClusterSpec {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["service".into()]))]
     pub follow: Vec<Follow>,
+    /// A replicated database whose primary follows the leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub database: Option<DatabaseSpec>,
 }
 
 /// The port of a member that names none.

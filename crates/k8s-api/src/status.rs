@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::advice::{RemedyStatus, WarningStatus};
 use crate::conditions;
 use crate::configuration::ConfigurationStatus;
+use crate::database::DatabaseStatus;
 use crate::guard::GuardStatus;
 use crate::orders::OrderAnswer;
 use crate::serving::ServingStatus;
@@ -142,6 +143,9 @@ pub struct MultiClusterStatus {
     /// cluster depends on the daemon's permits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guard: Option<GuardStatus>,
+    /// The state of the database. Present while spec.database is set, and afterwards until the leader has released it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub database: Option<Box<DatabaseStatus>>,
     /// The fleet configuration saved by this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configuration: Option<ConfigurationStatus>,

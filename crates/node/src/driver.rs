@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tracing::{Instrument, debug, info, warn};
 
 use crate::clock::{PauseDetector, boot_now, wall_ms};
-use crate::handle::{Command, NodeEvent, NodeHandle};
+use crate::handle::{Command, DatabaseCommand, NodeEvent, NodeHandle};
 use crate::machine::{Machine, MachineConfig, MachineOutput};
 use crate::ports::{DurableRecord, FailedDial, LinkEvent, Links, RefusalReason, Signer, Store};
 use crate::snapshot::Snapshot;
@@ -183,6 +183,13 @@ impl Driver {
             Command::PayloadUnready(unready) => machine.payload_unready(unready, now),
             Command::TakeoverSeconds(seconds) => machine.takeover_seconds(seconds, now),
             Command::Guarded(guarded) => machine.guarded(guarded, now),
+            Command::Database(DatabaseCommand::Report(report)) => machine.report_database(report, now),
+            Command::Database(DatabaseCommand::Propose(seen, set)) => {
+                machine.propose_in_sync(seen, set.map(|set| *set), now)
+            }
+            Command::Database(DatabaseCommand::View(reply)) => {
+                drop(reply.send(machine.election().database_view()))
+            }
             Command::Away(grace) => machine.away(grace, now),
             Command::Leave => machine.leave(now),
             Command::Permit { purpose, reply } => {

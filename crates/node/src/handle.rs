@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use flagship_election::{Directive, Input, NoForce, NoPause, NoSwitchover, PodLease, Spec};
-use flagship_types::{Denied, Instant, MemberName, Pause, PeerAddress, Purpose, Term, WritePermit};
+use flagship_types::{
+    ConfigVersion, DatabaseReport, DatabaseView, Denied, InSyncSet, Instant, MemberName, Pause, PeerAddress,
+    Purpose, Term, WritePermit,
+};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::clock::wall_ms;
@@ -51,6 +54,8 @@ pub enum Command {
     TakeoverSeconds(u8),
     /// Whether every pod of the payload is guarded.
     Guarded(bool),
+    /// About this member's copy of the database.
+    Database(DatabaseCommand),
     /// Announce an absence to everyone; the payload runs on.
     Away(Duration),
     /// Leave the fleet for good.
@@ -64,6 +69,18 @@ pub enum Command {
     },
     /// Flush what is queued, close the links with a code and end.
     Shutdown,
+}
+
+/// What the task that manages a database tells the node.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum DatabaseCommand {
+    /// What to advertise.
+    Report(Option<DatabaseReport>),
+    /// Replace the in-sync set of the configuration with this version.
+    Propose(ConfigVersion, Option<Box<InSyncSet>>),
+    /// Asks for a fresh view.
+    View(oneshot::Sender<DatabaseView>),
 }
 
 /// What an operator asks for.
@@ -161,6 +178,13 @@ impl NodeHandle {
         let (reply, answer) = oneshot::channel();
         self.tell(Command::Order { order, reply }).await;
         answer.await.unwrap_or(Err(OrderRefused::NodeEnded))
+    }
+
+    /// The election's side of the database now. `None`: the node has ended.
+    pub async fn database_view(&self) -> Option<DatabaseView> {
+        let (reply, answer) = oneshot::channel();
+        self.tell(Command::Database(DatabaseCommand::View(reply))).await;
+        answer.await.ok()
     }
 
     /// Tells the node. Lost only if the node has ended.

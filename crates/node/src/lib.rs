@@ -32,7 +32,7 @@ pub use flagship_membership::{
 };
 pub use flagship_types::{Denied, Purpose, WritePermit};
 pub use flagship_wire::{PeerMessage, handover_refusal};
-pub use handle::{Accepted, Command, NodeEvent, NodeHandle, NodeSpec, Order, OrderRefused};
+pub use handle::{Accepted, Command, DatabaseCommand, NodeEvent, NodeHandle, NodeSpec, Order, OrderRefused};
 pub use machine::{Machine, MachineConfig, MachineOutput};
 pub use ports::{
     DurableRecord, FailedDial, Leadership, LinkEvent, LinkRefusal, LinkWarning, Links, LocalHello,

@@ -347,7 +347,7 @@ impl Machine {
     }
 
     /// See [`Election::propose_in_sync`].
-    pub fn propose_in_sync(&mut self, seen: ConfigVersion, set: InSyncSet, now: Instant) {
+    pub fn propose_in_sync(&mut self, seen: ConfigVersion, set: Option<InSyncSet>, now: Instant) {
         self.needs_changed = true;
         self.election.propose_in_sync(seen, set, now);
         self.settle(now);

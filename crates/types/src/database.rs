@@ -7,8 +7,17 @@ use crate::{ConfigVersion, MemberName};
 pub struct DatabaseCopy {
     /// The member in whose cluster it runs.
     pub member: MemberName,
-    /// Changes when the data is replaced, as by a rebuild.
+    /// [`DatabaseReport::id`] once it has been promoted, and [`DatabaseReport::instance`] before.
     pub id: u64,
+}
+
+impl DatabaseCopy {
+    /// Whether that member's report is about this copy.
+    pub fn is(&self, member: &MemberName, report: DatabaseReport) -> bool {
+        self.member == *member
+            && [report.id, report.instance].contains(&self.id)
+            && report.role != DatabaseRole::Unrelated
+    }
 }
 
 /// The in-sync set: the copies that have every acknowledged commit.
@@ -19,46 +28,92 @@ pub struct InSyncSet {
     pub primary: DatabaseCopy,
     /// The copy that commits wait for.
     pub standby: Option<DatabaseCopy>,
+    /// The target of a planned move. If it was not in sync, it stays here until it is promoted.
+    pub successor: Option<DatabaseCopy>,
+    /// From the demoted primary: the operator promotes the successor only once that has the whole log.
+    pub token: Option<String>,
+    /// A hash of the database's system identifier; 0 until a primary has run.
+    pub identity: u64,
+    /// The log position of the last promotion; 0 once the other copy has followed past it.
+    pub fork: u64,
+    /// Since when the set has no standby, in seconds of Unix time; 0 if unknown, or if it has one.
+    pub alone_since: u64,
 }
 
 impl InSyncSet {
+    /// A longer token is ignored.
+    pub const MAX_TOKEN_BYTES: usize = 4096;
+
     /// A set of one or two copies.
     pub fn new(primary: DatabaseCopy, standby: Option<DatabaseCopy>) -> Self {
-        Self { primary, standby }
+        Self { primary, standby, successor: None, token: None, identity: 0, fork: 0, alone_since: 0 }
     }
 
-    /// The id of this member's copy, if it has one in the set.
-    pub fn id_of(&self, member: &MemberName) -> Option<u64> {
-        self.standby.iter().chain([&self.primary]).find(|copy| copy.member == *member).map(|copy| copy.id)
+    /// The primary, then the standby.
+    pub fn copies(&self) -> impl Iterator<Item = &DatabaseCopy> {
+        [&self.primary].into_iter().chain(&self.standby)
+    }
+
+    /// The copies that can be promoted without losing a commit.
+    pub fn eligible(&self) -> impl Iterator<Item = &DatabaseCopy> {
+        self.copies().chain(self.successor.as_ref().filter(|_| self.token.is_some()))
     }
 }
 
-/// The role that a copy both is configured for and runs in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+/// The state of a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum DatabaseRole {
     /// It is down, or changing its role.
+    #[default]
     Unknown,
     /// It takes writes.
     Primary,
-    /// It takes no writes, and its commits would wait for a standby if it were promoted.
+    /// It takes no writes, and is configured to follow the other copy.
     Standby,
+    /// It has no data yet, and waits for a copy of the other.
+    Empty,
+    /// It has been stopped on purpose.
+    Halted,
+    /// Its log has records that the primary's lacks, so it cannot follow.
+    Diverged,
+    /// It has another system identifier than the fleet's database.
+    Unrelated,
+}
+
+impl DatabaseRole {
+    /// Its name in the status.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Unknown => "Unknown",
+            Self::Primary => "Primary",
+            Self::Standby => "Standby",
+            Self::Empty => "Empty",
+            Self::Halted => "Halted",
+            Self::Diverged => "Diverged",
+            Self::Unrelated => "Unrelated",
+        }
+    }
 }
 
 /// What a member advertises about its copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub struct DatabaseReport {
-    /// See [`DatabaseCopy::id`].
+    /// Changes when the data is replaced, as by a rebuild; 0 if the object is missing or has not been read.
     pub id: u64,
-    /// Its role.
+    /// Also changes when another local instance receives the stream: that one may be behind.
+    pub instance: u64,
+    /// Its state.
     pub role: DatabaseRole,
+    /// It can take part in a planned move now.
+    pub ready: bool,
 }
 
 impl DatabaseReport {
-    /// A report on the copy with this id.
-    pub fn new(id: u64, role: DatabaseRole) -> Self {
-        Self { id, role }
+    /// From all its fields.
+    pub fn new(id: u64, instance: u64, role: DatabaseRole, ready: bool) -> Self {
+        Self { id, instance, role, ready }
     }
 }
 
@@ -76,6 +131,12 @@ pub enum DatabaseDuty {
         /// Whether a majority has stored the set, so that no older one can elect a leader.
         is_committed: bool,
     },
+    /// It steps down for the set's successor.
+    Demote,
+    /// It steps down without a successor, and another member may be promoted.
+    Halt,
+    /// It is being removed without a successor: the database stays as it is.
+    Leave,
 }
 
 /// The election's side of the database, at one moment.
@@ -88,6 +149,23 @@ pub struct DatabaseView {
     pub in_sync: Option<InSyncSet>,
     /// The version of the configuration that holds the set.
     pub version: ConfigVersion,
+    /// Whether the fleet is in Quorum mode, without which the set cannot have a standby.
+    pub quorum: bool,
     /// The other member with a copy, if exactly one is reachable.
     pub peer: Option<(MemberName, DatabaseReport)>,
+    /// The set's standby has left the fleet.
+    pub has_standby_left: bool,
+}
+
+/// Whether commits wait for the standby.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum Durability {
+    /// Unless it is lost. Then there is no automatic failover.
+    #[default]
+    Synchronous,
+    /// Always.
+    Strict,
+    /// Never, so only planned moves are safe.
+    Asynchronous,
 }

@@ -19,7 +19,9 @@ mod verified;
 pub use address::{AddressError, PeerAddress};
 pub use causes::with_causes;
 pub use close::CloseCode;
-pub use database::{DatabaseCopy, DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, InSyncSet};
+pub use database::{
+    DatabaseCopy, DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, Durability, InSyncSet,
+};
 pub use identity::{ClusterIdentity, IdentityError, MemberIdentity, TrustDomain};
 pub use metadata::{FAILURES_THAT_BAR_FAILBACK, Failback, FleetConfig, Health, Metadata, Mode, Pause, Role};
 pub use name::{Callsign, MemberName, NameError};

@@ -331,7 +331,7 @@ impl From<&FleetConfig> for pb::FleetConfig {
             voters: config.voters.iter().map(ToString::to_string).collect(),
             lease_ms: millis_up(config.lease),
             stop_grace_ms: millis_up(config.stop_grace),
-            in_sync: config.in_sync.as_deref().map(database::encode_set).unwrap_or_default(),
+            in_sync: config.in_sync.as_deref().map(database::encode_set),
             pause: config.pause.as_ref().map(|pause| pb::Pause {
                 since_ms: pause.since_ms,
                 reason: cut(&pause.reason, Pause::MAX_REASON),
@@ -364,7 +364,7 @@ impl TryFrom<pb::FleetConfig> for FleetConfig {
             voters: voters(mode, &config.voters)?,
             lease: lasting("config.lease_ms", config.lease_ms, default.lease)?,
             stop_grace: lasting("config.stop_grace_ms", config.stop_grace_ms, default.stop_grace)?,
-            in_sync: database::decode_set(&config.in_sync)?,
+            in_sync: config.in_sync.as_ref().map(database::decode_set).transpose()?,
             pause: config.pause.map(|pause| Pause {
                 since_ms: pause.since_ms,
                 reason: cut(&pause.reason, Pause::MAX_REASON),

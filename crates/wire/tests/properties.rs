@@ -101,9 +101,19 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                 payload_unready,
                 takeover_seconds,
                 guarded: takeover_seconds % 2 == 1,
-                database: [DatabaseRole::Unknown, DatabaseRole::Primary, DatabaseRole::Standby]
-                    .get(usize::from(takeover_seconds % 4))
-                    .map(|role| DatabaseReport::new(!u64::from(takeover_seconds), *role)),
+                database: [
+                    DatabaseRole::Unknown,
+                    DatabaseRole::Primary,
+                    DatabaseRole::Standby,
+                    DatabaseRole::Empty,
+                    DatabaseRole::Halted,
+                    DatabaseRole::Diverged,
+                    DatabaseRole::Unrelated,
+                ]
+                .get(usize::from(takeover_seconds % 8))
+                .map(|role| {
+                    DatabaseReport::new(!u64::from(takeover_seconds), 7, *role, takeover_seconds > 99)
+                }),
             }
         },
     )
@@ -234,7 +244,13 @@ fn config() -> impl Strategy<Value = FleetConfig> {
                 .zip([version, !version])
                 .map(|(member, id)| DatabaseCopy { member: member.clone(), id });
             FleetConfig {
-                in_sync: copies.next().map(|primary| Box::new(InSyncSet::new(primary, copies.next()))),
+                in_sync: copies.next().map(|primary| {
+                    let mut set = InSyncSet::new(primary, copies.next());
+                    (set.successor, set.token) =
+                        (set.standby.clone(), (version % 2 == 0).then(|| "token".into()));
+                    (set.identity, set.fork, set.alone_since) = (version, version / 2, version / 3);
+                    Box::new(set)
+                }),
                 version: ConfigVersion(version),
                 mode,
                 voters: voters.into_iter().collect(),

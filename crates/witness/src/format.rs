@@ -136,6 +136,11 @@ struct ConfigText {
 struct InSyncText {
     primary: (String, u64),
     standby: Option<(String, u64)>,
+    successor: Option<(String, u64)>,
+    token: Option<String>,
+    identity: u64,
+    fork: u64,
+    alone_since: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -346,6 +351,11 @@ impl From<&FleetConfig> for ConfigText {
             in_sync: in_sync.as_ref().map(|set| InSyncText {
                 primary: copy(&set.primary),
                 standby: set.standby.as_ref().map(copy),
+                successor: set.successor.as_ref().map(copy),
+                token: set.token.clone(),
+                identity: set.identity,
+                fork: set.fork,
+                alone_since: set.alone_since,
             }),
         }
     }
@@ -377,7 +387,10 @@ impl ConfigText {
 impl InSyncText {
     fn read(self) -> Result<InSyncSet, FormatError> {
         let copy = |(member, id): (String, u64)| parse(&member).map(|member| DatabaseCopy { member, id });
-        Ok(InSyncSet::new(copy(self.primary)?, self.standby.map(copy).transpose()?))
+        let mut set = InSyncSet::new(copy(self.primary)?, self.standby.map(copy).transpose()?);
+        (set.successor, set.token) = (self.successor.map(copy).transpose()?, self.token);
+        (set.identity, set.fork, set.alone_since) = (self.identity, self.fork, self.alone_since);
+        Ok(set)
     }
 }
 

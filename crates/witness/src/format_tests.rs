@@ -107,7 +107,9 @@ fn a_later_format_is_named() {
 #[test]
 fn an_in_sync_set_is_stored_in_the_second_format() {
     let (mut memory, copy) = (memory(), |member, id| DatabaseCopy { member: name(member), id });
-    let set = InSyncSet::new(copy("sheffield", u64::MAX), Some(copy("newyork", 1)));
+    let mut set = InSyncSet::new(copy("sheffield", u64::MAX), Some(copy("newyork", 1)));
+    (set.successor, set.token) = (Some(copy("newyork", 2)), Some("token".into()));
+    (set.identity, set.fork, set.alone_since) = (3, 4, 5);
     memory.election.as_mut().unwrap().config.in_sync = Some(Box::new(set));
     let text = memory.to_text().unwrap();
     assert!(text.contains(r#""format": 2"#), "{text}");

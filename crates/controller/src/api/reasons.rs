@@ -123,6 +123,9 @@ pub(crate) fn unfit(name: &MemberName, why: &Unfit) -> String {
         Unfit::NotLinked => return format!("{name} is not connected"),
         Unfit::Unheard => "has not reported its health yet",
         Unfit::NotInSync => "has no copy of the database that is in sync",
+        Unfit::DatabaseNotReady => {
+            "cannot take over the database now (see the DatabaseInSync condition of both members)"
+        }
         Unfit::Witness => "is a witness and cannot lead",
         Unfit::NoCandidate => {
             "is not eligible to lead (it is drained or suspended, or its spec.candidate is false)"
@@ -171,6 +174,7 @@ pub(crate) fn force(because: &NoForce) -> String {
         NoForce::StopsAlready => {
             "this member is still deleting its payload; retry when that has finished".into()
         }
+        NoForce::NoDatabase => "this member's copy of the database is missing, empty or not running".into(),
         NoForce::NoCandidate => {
             "this member is not eligible to lead: check spec.candidate and spec.suspend of its \
              MultiCluster"
@@ -346,7 +350,9 @@ pub(crate) fn waiting(waiting: &Waiting) -> String {
             format_duration(RESERVATION)
         ),
         Waiting::NotInSync => {
-            "failover is blocked: this member's copy of the database may lack acknowledged commits".into()
+            "failover is blocked: this member's copy of the database is not known to have every acknowledged \
+             commit (see the DatabaseInSync condition)"
+                .into()
         }
         Waiting::Unfenced(former) => format!(
             "failover is blocked: the previous leader {former} was unable to stop its payload at last \

@@ -84,8 +84,9 @@ pub(crate) fn difference(old: &MultiClusterStatus, new: &MultiClusterStatus) -> 
 /// A merge patch merges objects: keys that an object lost have to be named.
 fn whole(old: Option<&Value>, mut new: Value) -> Value {
     if let (Some(Value::Object(old)), Value::Object(new)) = (old, &mut new) {
-        for key in old.keys() {
-            new.entry(key.clone()).or_insert(Value::Null);
+        for (key, before) in old {
+            let field = new.entry(key.clone()).or_insert(Value::Null);
+            *field = whole(Some(before), field.take());
         }
     }
     new

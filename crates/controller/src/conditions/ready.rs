@@ -11,6 +11,7 @@ use crate::api::lists::{clauses, names, objects};
 use crate::api::reasons;
 use crate::api::request::Reachability;
 use crate::api::status_writer::Condition;
+use crate::conditions::database;
 use crate::conditions::obstacle::keeps_out;
 use crate::conditions::view::{View, clock};
 use crate::payload::gates::Gates;
@@ -100,6 +101,9 @@ pub(crate) fn reconciling(view: &View<'_>) -> Option<Condition> {
             ),
             _ => going("HookFailed", format!("{error}; retrying")),
         });
+    }
+    if let Some(message) = database::awaited(view) {
+        return Some(going("WaitingForDatabase", message));
     }
     match (&view.progress.activity, view.snapshot.map(|snapshot| snapshot.role)) {
         (Activity::Deleting(Some(waiting)), _) => {
@@ -241,6 +245,7 @@ pub(crate) fn warnings(view: &View<'_>) -> Vec<WarningStatus> {
             progress.warm_failures.iter().map(|text| WarningStatus::new(WarningStatus::IMAGE_PULL, text)),
         );
     }
+    all.extend(database::warning(view));
     all.extend(progress.unusable_hook.iter().map(|hook| WarningStatus::new(hook.reason, &hook.message)));
     all
 }

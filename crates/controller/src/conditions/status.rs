@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use crate::api::memory::{self, signed};
 use crate::api::reasons;
 use crate::api::status_writer::{Condition, Picture};
+use crate::conditions::database;
 use crate::conditions::fleet::{followed, joined, leading, paused_fleet};
 use crate::conditions::guard::guarded;
 use crate::conditions::protection::{config_in_force, fenced, split_brain_protected};
@@ -43,6 +44,7 @@ pub(crate) fn picture(view: &View<'_>) -> Picture {
         failed_lead: view.snapshot.map(|snapshot| memory::failed_lead(snapshot.lapse, view.wall)),
         serving: serving_status(view),
         guard: view.progress.guard_status(),
+        database: view.progress.database.clone(),
         lead_since: view.leader_since.filter(|_| leading).map(Time),
         members: view.snapshot.map(|snapshot| members(snapshot, view)).unwrap_or_default(),
         member_counts: view.snapshot.map(counts),
@@ -79,6 +81,7 @@ fn conditions(view: &View<'_>) -> Vec<Condition> {
     ];
     all.extend(fenced(view.fence));
     all.extend(guarded(view));
+    all.extend(database::in_sync(view));
     all.extend(stalled);
     all.extend(reconciling);
     all.extend(paused_fleet(view));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flagship_k8s_api::{GuardStatus, MultiClusterStatus, Settings};
+use flagship_k8s_api::{DatabaseStatus, GuardStatus, MultiClusterStatus, Settings};
 use flagship_node::{MachineConfig, NodeEvent, NodeHandle, Store};
 use flagship_types::{Callsign, MemberName, PeerAddress};
 use tokio::sync::broadcast;
@@ -223,6 +223,8 @@ pub trait Observer: Send + Sync {
     fn payload_objects(&self, callsign: &Callsign, member: &MemberName, objects: usize);
     /// How many of the payload's pods are guarded; `None`: the guard is not in use.
     fn guard(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&GuardStatus>) {}
+    /// The database, about once a second and with the current lag; `None`: it is no longer managed.
+    fn database(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&DatabaseStatus>) {}
     /// Something of this member's work failed and is tried again.
     fn reconcile_error(&self, callsign: &Callsign, member: &MemberName);
     /// All conditions of the object with this uid; none once this process no longer acts for it.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use flagship_node::{Directive, Snapshot, State};
+use flagship_node::{Directive, Snapshot, State, Unfit};
 use flagship_types::Role;
 use tokio::time::Instant;
 
@@ -98,7 +98,9 @@ fn has_heirs(snapshot: &Snapshot) -> bool {
 
 /// Whether somebody could take over right now.
 pub(crate) fn can_hand_over(snapshot: &Snapshot) -> bool {
-    let fit = |member: &flagship_node::MemberSnapshot| member.health.is_fit();
+    let fit = |member: &flagship_node::MemberSnapshot| {
+        member.health.is_fit() && !matches!(member.unfit, Some(Unfit::NotInSync | Unfit::DatabaseNotReady))
+    };
     let heirs = snapshot.members.iter().filter(|member| member.name != snapshot.member);
     heirs.into_iter().any(|member| member.linked && member.state == State::Alive && fit(member))
 }

@@ -41,6 +41,8 @@ pub(crate) fn settings(object: &MultiCluster, stored: &MultiClusterStatus) -> Op
         spec.service_address = own.and_then(|own| own.address.clone());
         spec.service_ref = None;
     }
+    // The database stays managed as its status says.
+    spec.database = None;
     drop_invalid_fields(&mut spec, &errors);
     let replace =
         |hook: &mut Option<HookSpec>, path| hook.take_if(|_| is_invalid(&errors, path)).as_ref().map(failing);

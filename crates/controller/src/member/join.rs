@@ -78,6 +78,7 @@ impl Session {
         steps.remember_serving(&start.status);
         steps.remember_stops(&start.status);
         steps.remember_guard(&start.status);
+        steps.remember_database(&start.status);
         let (progress, tracker) = (steps.progress.subscribe(), steps.tracker.clone());
         let preflight = Preflight::new(Arc::clone(&steps.checks), targets.clone());
         let preflights = preflight.spawn(&steps, self.object.clone()).await;

@@ -14,11 +14,13 @@ use tracing::{debug, warn};
 use crate::api::happenings::Happening;
 use crate::api::lists::objects;
 use crate::api::memory;
+use crate::api::request::Caller;
 use crate::api::status_writer::WriteError;
 use crate::daemon::tasks::until;
 use crate::member::ends::End;
 use crate::member::promised::Promised;
 use crate::member::session::{RETRY, Session};
+use crate::payload::database::object::DatabaseApi;
 use crate::payload::demote::{CLEAR_TIMEOUT, gone_and_stayed};
 use crate::payload::write_permit::{DeletePermits, HURRIED_RECORD};
 
@@ -145,8 +147,9 @@ impl Session {
         let cluster = self.payload_cluster();
         let permits = DeletePermits::self_stop(self.replica_lease.clone(), tracker.clone(), status.clone());
         let (owner, pods) = (self.identity.owner(), self.pods_left(stop_grace));
+        let database = self.halt_database(&stored);
         let deleting = async {
-            cluster.halt(&owner, &permits, pods, &tracker).await?;
+            futures::join!(cluster.halt(&owner, &permits, pods, &tracker), database).0?;
             cluster.delete_all(&owner, &permits, CLEAR_TIMEOUT, &tracker).await
         };
         let deleted = tokio::select! {
@@ -167,6 +170,23 @@ impl Session {
         self.show(None, generation);
         self.flush().await;
         Ok(())
+    }
+
+    /// A failure does not hold up the stop: this primary cannot commit once its standby is promoted (E161).
+    pub(crate) fn halt_database<'a>(
+        &self,
+        status: &'a MultiClusterStatus,
+    ) -> futures::future::BoxFuture<'a, ()> {
+        let (client, caller) =
+            (self.payload_cluster().client().clone(), Caller::new(self.context.observer.clone()));
+        let api = DatabaseApi { client, caller, namespace: self.identity.namespace.clone() };
+        let (member, permits) =
+            (self.identity.member.clone(), DeletePermits::removal(self.replica_lease.clone()));
+        Box::pin(async move {
+            if let Err(error) = api.halt_unleased(status, member.as_str(), &permits).await {
+                warn!(error, "cannot halt the database");
+            }
+        })
     }
 
     /// How long pods may take to end in a self-stop. It counts from the end of the node that led last, as that one

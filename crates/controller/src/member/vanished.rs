@@ -133,7 +133,8 @@ impl Session {
         let pods = Promised::of(status).map(|promised| self.pods_left(promised.stop_grace));
         let (cluster, owner) = (self.payload_cluster(), self.identity.owner());
         // Known objects first: a slow or refused list must not delay them.
-        clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods).await?;
+        let known = clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods);
+        futures::join!(known, self.halt_database(status)).0?;
         let (found, _) = self.discover(status).await.map_err(|error| error.to_string())?;
         tracker.send_modify(|progress| progress.inventory.unite(&found));
         clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods).await

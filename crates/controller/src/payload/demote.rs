@@ -103,6 +103,11 @@ impl Steps {
                     objects(gone)
                 );
                 self.happenings.tell(Happening::normal("PayloadDeleted", note).under(term));
+                if self.has_database(target)
+                    && overtaken.run_until_cancelled(self.demote_database(term, target)).await.is_none()
+                {
+                    return Next::Go;
+                }
                 self.send_final_state(term).await;
                 self.report(|progress| progress.settled = true);
                 self.node.tell(Command::Election(ElectionInput::PayloadStopped(term))).await;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flagship_k8s_api::{
-    GuardStatus, HookPoint, InventoryEntry, JobRun, KeptObject, MultiClusterStatus, Settings,
+    DatabaseStatus, GuardStatus, HookPoint, InventoryEntry, JobRun, KeptObject, MultiClusterStatus, Settings,
 };
 use flagship_types::{Health, MemberName, Term};
 
+use crate::payload::database::report::unobserved;
 use crate::payload::guard::state::GuardReport;
 use crate::payload::serving::Report;
 
@@ -88,6 +89,8 @@ pub(crate) struct Progress {
     pub serving: Report,
     /// `None`: the guard is not in use.
     pub guard: Option<GuardReport>,
+    /// `None`: no database is managed.
+    pub database: Option<Box<DatabaseStatus>>,
     /// Whether all of it is ready.
     pub ready: bool,
     /// Which objects are not ready, for people.
@@ -136,6 +139,7 @@ impl Progress {
             job_runs: status.job_runs.clone(),
             serving: Report::stored(status),
             guard: status.guard.as_ref().map(GuardReport::stored),
+            database: status.database.as_deref().map(unobserved),
             ..Self::default()
         }
     }
@@ -147,6 +151,7 @@ impl Progress {
         status.job_runs.clone_from(&self.job_runs);
         status.serving.clone_from(&self.serving.status);
         status.guard = self.guard_status();
+        status.database.clone_from(&self.database);
     }
 
     pub(crate) fn guard_status(&self) -> Option<GuardStatus> {

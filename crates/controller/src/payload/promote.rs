@@ -150,12 +150,17 @@ impl Steps {
             }
             Some(_) => {}
         }
+        let prepared = async {
+            self.before_promote(term, resumed, target).await?;
+            self.promote_database(term, target).await;
+            Ok(())
+        };
         // The hook is asked before anything of the payload is written. Each write needs a permit of the node all the
         // same.
         tokio::select! {
             biased;
             () = overtaken.cancelled() => return Err(Refusal::Denied("cancelled because this member's role or spec changed".into())),
-            asked = self.before_promote(term, resumed, target) => asked.map_err(Refusal::Blocked)?,
+            asked = prepared => asked.map_err(Refusal::Blocked)?,
         }
         let before = self.progress.borrow().applied;
         let first = before.map(|(term, _)| term) != Some(term);

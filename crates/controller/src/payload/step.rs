@@ -21,6 +21,8 @@ use crate::api::status_writer::StatusHandle;
 use crate::daemon::context::Context;
 use crate::daemon::guard_ledger::Ledger;
 use crate::daemon::tasks::amend;
+use crate::payload::database::gate::Gate;
+use crate::payload::database::report::unobserved;
 use crate::payload::guard::state::{Guard, GuardReport};
 use crate::payload::hooks::background::Background;
 use crate::payload::preflight::checks::Checks;
@@ -93,6 +95,7 @@ pub(crate) struct Steps {
     pub refusals: Mutex<Refusals>,
     pub changes: Changes,
     pub guard: Guard,
+    pub database: Gate,
 }
 
 /// The pauses between tries of what the API server refuses although nobody changed it. Short at first: one that has just
@@ -179,6 +182,7 @@ impl Steps {
             refusals: Mutex::default(),
             changes: Changes::default(),
             guard,
+            database: Gate::default(),
         };
         (steps, deliver, heard)
     }
@@ -200,6 +204,11 @@ impl Steps {
             *self.guard.account.ledger() = Ledger::new(true);
         }
         self.report(|progress| progress.guard = status.guard.as_ref().map(GuardReport::stored));
+    }
+
+    /// A database that has left the spec may not have been released yet.
+    pub(crate) fn remember_database(&self, status: &MultiClusterStatus) {
+        self.report(|progress| progress.database = status.database.as_deref().map(unobserved));
     }
 
     /// Starts the guard's tasks, unless they run.

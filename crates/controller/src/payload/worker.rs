@@ -16,6 +16,7 @@ use crate::daemon::planted::{self, PlantedBug};
 use crate::daemon::stop_backlog::StopBacklog;
 use crate::daemon::tasks::{AbortOnDrop, amend};
 use crate::payload::arrivals::Arrivals;
+use crate::payload::database;
 use crate::payload::demote::ends_at_once;
 use crate::payload::guard;
 use crate::payload::hooks::keys::look_after_keys;
@@ -87,6 +88,7 @@ impl PayloadWorker {
         let warmth = Box::pin(keep_warm(Arc::clone(&steps), targets.clone()));
         let state = Box::pin(working_state::run(Arc::clone(&steps), steps.node.events(), targets.clone()));
         let guard = Box::pin(guard::task::run(Arc::clone(&steps), targets.clone()));
+        let database = Box::pin(database::task::run(Arc::clone(&steps), targets.clone()));
         let worker = Self { directive: steps.node.directive(), steps, targets };
         // Boxed, or the task would hold each of them twice.
         let (work, deliver) = (Box::pin(worker.run()), Box::pin(deliver));
@@ -104,6 +106,7 @@ impl PayloadWorker {
                 () = warmth => {}
                 () = keys => {}
                 () = guard => {}
+                () = database => {}
             }
         };
         AbortOnDrop(tokio::spawn(task.in_current_span()))

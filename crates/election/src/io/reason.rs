@@ -80,6 +80,8 @@ pub enum Unfit {
     Unfenced(MemberName),
     /// Its copy of the database may lack acknowledged commits.
     NotInSync,
+    /// Its copy of the database, or the leader's, cannot change its role now.
+    DatabaseNotReady,
 }
 
 /// Why the lead is not handed over.
@@ -213,6 +215,8 @@ pub enum NoForce {
     LedBy(MemberName),
     /// These might lead unseen, and the operator did not name them: at most 8.
     MightLead(Vec<MemberName>),
+    /// This member's copy of the database is missing, empty or not running.
+    NoDatabase,
 }
 
 /// Why the voters that the leader's object asks for do not become those of the fleet.

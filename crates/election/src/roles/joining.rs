@@ -37,7 +37,8 @@ impl Election {
         let reason = self.orders.retired.unwrap_or(ResignReason::Unfinished);
         self.doubt_lease_since(self.started);
         let stopping = Stopping::new(term, reason, self.record.durable(), self.now);
-        self.become_stopping(Stopping { directed: true, began: true, ..stopping });
+        let successor = self.stored_successor().cloned();
+        self.become_stopping(Stopping { successor, directed: true, began: true, ..stopping });
     }
 
     fn step_without_record(&mut self) {

@@ -25,6 +25,9 @@ impl Election {
                 None => self.stop_payload(lead.term, reason, None),
             };
         }
+        if self.is_replaced_as_primary() {
+            return self.stop_payload(lead.term, ResignReason::Superseded, None);
+        }
         if !self.keep_lease(lead.raise.map_or(lead.term, |(term, _)| term)) {
             return match self.is_idle(&lead) {
                 true => self.abandon(),

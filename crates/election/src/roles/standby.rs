@@ -80,11 +80,12 @@ impl Election {
 
     /// When this member may campaign for a lead that is free since `claimable` (E22); `None`: not by itself.
     fn campaign_time(&self, claimable: Instant, jitter: Duration) -> Option<Instant> {
-        let is_barred = self.is_held_back() || self.unfenced().is_some() || !self.is_in_sync();
+        let is_barred =
+            self.is_held_back() || self.unfenced().is_some() || !self.is_in_sync() || self.is_storing_set();
         if !self.is_eligible() || !self.record.may_vote || self.founding_is_others() || is_barred {
             return None;
         }
-        let mut from = claimable;
+        let mut from = claimable + self.successor_patience();
         // Who released the lead in vain asks again at once: it is known to have been able to lead.
         let is_next = self.free.is_reserved_for(&self.me) || self.free.released.is_some();
         let position = self.position();
@@ -149,7 +150,8 @@ impl Election {
         }
         let is_barred = self.lapse().is_some_and(Lapse::bars_failback);
         let is_better = (self.spec.rank > metadata.rank && !is_barred) || !metadata.candidate;
-        let is_fit = self.is_eligible() && self.is_in_sync() && self.is_healthy() && self.record.may_vote;
+        let has_data = self.is_in_sync() || self.are_both_ready(leader);
+        let is_fit = self.is_eligible() && has_data && self.is_healthy() && self.record.may_vote;
         let automatic = self.config().failback == Failback::Automatic && self.pause().is_none();
         let own = self.own_preference();
         let is_no_better = |p: &Peer| {

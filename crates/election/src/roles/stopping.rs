@@ -26,6 +26,7 @@ impl Election {
             Stage::Leader(Lead { waits_until: Some(_), found, .. }) => found.unwrap_or(Term::NONE),
             _ => term,
         };
+        let successor = self.store_successor(reason, successor);
         self.record.begin_stopping(term);
         let after = self.record.persist_if_voter();
         self.become_stopping(Stopping { successor, ..Stopping::new(term, reason, after, self.now) });
@@ -160,6 +161,7 @@ impl Election {
             self.free.reserve(term, successor, reason, self.now);
             self.event(Event::LeaderChanged { leader: None, term });
         }
+        self.send_token();
         for peer in self.peers.values_mut() {
             peer.hasten(Paced::Release);
         }

@@ -1,0 +1,66 @@
+//! The DatabaseInSync condition: whether a failover now would keep every acknowledged commit.
+
+use flagship_k8s_api::{ConditionType, DatabaseMemberStatus, DatabaseStatus, Durability, WarningStatus};
+use flagship_types::{DatabaseRole, Role};
+
+use crate::api::lists::clauses;
+use crate::api::status_writer::Condition;
+use crate::conditions::view::View;
+
+const MAX_PROBLEMS: usize = 3;
+const ASYNCHRONOUS: &str = "Asynchronous";
+
+/// Only with a database.
+pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
+    let (which, status) = (ConditionType::DatabaseInSync, view.progress.database.as_deref()?);
+    let Some(snapshot) = view.snapshot.filter(|_| !status.members.is_empty()) else {
+        return Some(Condition::unknown(which, "NotStarted", "the database has not been read yet"));
+    };
+    let with = |role: DatabaseRole| status.members.iter().find(|member| member.role == role.as_str());
+    let in_sync = |role| with(role).filter(|member| member.in_sync);
+    let (reason, message) = match (in_sync(DatabaseRole::Primary), in_sync(DatabaseRole::Standby)) {
+        _ if !status.problems.is_empty() => ("DatabaseProblem", clauses(&status.problems, MAX_PROBLEMS)),
+        _ if snapshot.config.in_sync.is_none() => ("DatabaseNotAdopted", format!(
+            "{}. Exactly two members must set spec.database. The leader's copy must be the only primary, or both must be \
+             empty; flagship force-lead chooses a primary otherwise", roles(status))),
+        _ if let Some(DatabaseMemberStatus { name, .. }) = with(DatabaseRole::Diverged) => ("Diverged", format!(
+            "the copy of {name} has changes that the primary lacks, so it cannot follow. Discard them with flagship database \
+             rewind, or copy the data again with flagship database rebuild")),
+        (None, _) => ("NoPrimary", format!("no primary is known to be running: {}", roles(status))),
+        (_, Some(standby)) => {
+            let message = format!("{} has every acknowledged commit", standby.name);
+            return Some(Condition::new(which, true, "StandbyInSync", message));
+        }
+        _ if status.durability == Durability::Asynchronous => (ASYNCHRONOUS,
+            "commits do not wait for the other cluster: a planned move loses nothing, but a failover needs flagship force-lead".into()),
+        _ => {
+            let commits = if status.durability == Durability::Strict { "wait for a standby" } else { "continue without it" };
+            ("NoStandbyInSync", format!("no running standby is in sync, so there is no automatic failover, and commits {commits}: {}", roles(status)))
+        }
+    };
+    Some(Condition::new(which, false, reason, message))
+}
+
+/// For a member that is otherwise Ready.
+pub(crate) fn warning(view: &View<'_>) -> Option<WarningStatus> {
+    let condition = in_sync(view)
+        .filter(|condition| condition.status != Some(true) && condition.reason != ASYNCHRONOUS)?;
+    Some(WarningStatus::new(&condition.reason, &condition.message))
+}
+
+/// Why a leader does not start its payload yet.
+pub(crate) fn awaited(view: &View<'_>) -> Option<String> {
+    let own = view.progress.database.as_ref()?.members.first()?;
+    let is_primary = own.role == DatabaseRole::Primary.as_str() && own.in_sync;
+    let waits = view.snapshot?.role == Role::Leader
+        && view.progress.applied.is_none()
+        && view.progress.inventory.is_empty();
+    let why = in_sync(view).filter(|_| waits && !is_primary)?.message;
+    Some(format!("the payload starts when the database in this cluster is the primary; {why}"))
+}
+
+fn roles(status: &DatabaseStatus) -> String {
+    let roles: Vec<_> =
+        status.members.iter().map(|member| format!("{} is {}", member.name, member.role)).collect();
+    roles.join(", ") + if roles.len() < 2 { ", and no second copy is reachable" } else { "" }
+}

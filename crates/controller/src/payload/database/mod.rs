@@ -1,0 +1,7 @@
+//! The IO for `spec.database`. The decisions are made in `flagship-database`.
+
+pub(crate) mod gate;
+pub(crate) mod object;
+mod observer;
+pub(crate) mod report;
+pub(crate) mod task;

@@ -1,0 +1,225 @@
+//! The loop that observes the database, asks the coordinator, and carries out its action.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flagship_database::{Action, Coordinator, Names, Observation, Policy};
+use flagship_k8s_api::{DatabaseSpec, Durability};
+use flagship_node::{Command, DatabaseCommand, Directive, ElectionInput, ResignReason, boot_now, wall_ms};
+use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseView, Purpose};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::gate::Change;
+use super::object::{DatabaseApi, Writer};
+use super::observer::Observer;
+use super::report::{self, ShownLag};
+use crate::daemon::tasks::{amend, until};
+use crate::payload::progress::Target;
+use crate::payload::step::Steps;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// While the payload waits for a role change, for at most [`HURRY_FOR`].
+const SHORT_INTERVAL: Duration = Duration::from_millis(250);
+const HURRY_FOR: Duration = Duration::from_secs(60);
+/// How often the node is asked whether a set is committed. That needs no request.
+const COMMIT_POLL: Duration = Duration::from_millis(20);
+
+/// Runs for as long as it is polled. A member without a database makes no requests.
+pub(crate) async fn run(steps: Arc<Steps>, mut targets: watch::Receiver<Target>) {
+    loop {
+        let stored = steps.progress.borrow().database.as_ref().map(|status| status.spec());
+        let Some(spec) = stored.or_else(|| targets.borrow().settings.database.clone()) else {
+            until(&mut targets, |target| target.settings.database.is_some()).await;
+            continue;
+        };
+        // Until its copy has been read, this member must not be elected.
+        steps.node.tell(Command::Database(DatabaseCommand::Report(Some(DatabaseReport::default())))).await;
+        if Box::pin(Task::new(&steps, spec).until_released(&targets)).await.is_none() {
+            return;
+        }
+        info!("the database is no longer managed, and keeps its role");
+        steps.node.tell(Command::Database(DatabaseCommand::Report(None))).await;
+        steps.context.observer.database(&steps.node.snapshot().callsign, &steps.member(), None);
+        steps.report(|progress| progress.database = None);
+    }
+}
+
+struct Task<'a> {
+    steps: &'a Steps,
+    spec: DatabaseSpec,
+    observer: Observer,
+    coordinator: Coordinator,
+    lag: ShownLag,
+    /// Why the last action failed.
+    error: Option<String>,
+}
+
+impl<'a> Task<'a> {
+    fn new(steps: &'a Steps, spec: DatabaseSpec) -> Self {
+        let (snapshot, namespace) = (steps.node.snapshot(), steps.owner.namespace.clone());
+        let api =
+            DatabaseApi { client: steps.cluster.client().clone(), caller: steps.caller.clone(), namespace };
+        let names = Names {
+            fleet: snapshot.callsign.to_string(),
+            name: spec.name.clone(),
+            member: snapshot.member.to_string(),
+            peer: None,
+        };
+        let coordinator = Coordinator::new(snapshot.member.clone());
+        Self {
+            steps,
+            spec,
+            observer: Observer::new(api, names),
+            coordinator,
+            lag: ShownLag::default(),
+            error: None,
+        }
+    }
+
+    /// `None`: the node has ended.
+    async fn until_released(mut self, targets: &watch::Receiver<Target>) -> Option<()> {
+        let (mut directives, mut allowed) =
+            (self.steps.node.directive(), self.steps.database.allowed.subscribe());
+        let mut since = Instant::now();
+        loop {
+            let change = match *directives.borrow_and_update() {
+                Directive::Run { term, .. } => Some(Change::Promotion(term)),
+                Directive::Stop { term, .. } => Some(Change::Demotion(term)),
+                Directive::Hold | Directive::Absent => None,
+            };
+            let is_allowed = *allowed.borrow_and_update() == change;
+            let policy = self.policy(&targets.borrow(), change.filter(|_| is_allowed));
+            let hurries = change.is_some() && since.elapsed() < HURRY_FOR;
+            tokio::select! {
+                biased;
+                changed = directives.changed() => {
+                    changed.ok()?;
+                    self.steps.database.done.send_replace(None);
+                    since = Instant::now();
+                }
+                Ok(()) = allowed.changed() => since = Instant::now(),
+                is_released = Box::pin(self.turn(policy, change, hurries)) => if is_released? { return Some(()) },
+            }
+        }
+    }
+
+    fn policy(&mut self, target: &Target, allowed: Option<Change>) -> Policy {
+        let mut policy = Policy::default();
+        match target.settings.database.as_ref().filter(|wanted| wanted.name == self.spec.name) {
+            Some(wanted) => self.spec.clone_from(wanted),
+            // An invalid spec is replaced by a suspended one, which must not weaken the guarantee.
+            None if target.settings.suspend => {}
+            None => (policy.release, self.spec.durability) = (true, Some(Durability::Asynchronous)),
+        }
+        policy.durability = self.spec.durability.unwrap_or_default().into();
+        policy.may_promote = matches!(allowed, Some(Change::Promotion(_)));
+        policy.may_demote = matches!(allowed, Some(Change::Demotion(_)));
+        policy.down_timeout = target.settings.health.promote_timeout;
+        policy.wall = wall_ms() / 1000;
+        policy
+    }
+
+    /// One decision and the pause after it. Returns whether the database is released.
+    async fn turn(&mut self, policy: Policy, change: Option<Change>, hurries: bool) -> Option<bool> {
+        let (steps, began) = (self.steps, Instant::now());
+        let seen = self.observer.observe(&self.spec, &steps.node.database_view().await?).await;
+        let view = steps.node.database_view().await?;
+        if self.observer.site.as_ref().is_some_and(|site| site.names().peer != self.observer.peer(&view)) {
+            sleep(COMMIT_POLL).await;
+            return Some(false);
+        }
+        let action = self.coordinator.step(&view, &seen, policy, boot_now());
+        self.publish(&view, &seen).await;
+        let done = change.filter(|change| match change {
+            Change::Promotion(_) => self.coordinator.is_serving(&view, &seen),
+            Change::Demotion(_) => self.coordinator.has_stepped_down(&view, &seen),
+        });
+        amend(&steps.database.done, |known| *known = done);
+        self.error = match &action {
+            Some(action) => self.attempt(action, &view, &seen).await,
+            None if self.coordinator.is_released(&view, &seen) => return Some(true),
+            None => None,
+        };
+        let next = began + if hurries && done.is_none() { SHORT_INTERVAL } else { INTERVAL };
+        let uncommitted = DatabaseDuty::Lead { is_committed: false };
+        if matches!(action, Some(Action::Propose(_))) || (view.duty == uncommitted && view.in_sync.is_some())
+        {
+            while Instant::now() < next {
+                sleep(COMMIT_POLL).await;
+                if Some(steps.node.database_view().await?)
+                    .is_some_and(|now| now != view && now.duty != uncommitted)
+                {
+                    return Some(false);
+                }
+            }
+        }
+        tokio::time::sleep_until(next).await;
+        Some(false)
+    }
+
+    async fn publish(&mut self, view: &DatabaseView, seen: &Observation) {
+        let (snapshot, report) = (self.steps.node.snapshot(), self.coordinator.report(view, seen));
+        self.steps.node.tell(Command::Database(DatabaseCommand::Report(Some(report)))).await;
+        self.observer.problems.extend(self.error.clone());
+        let mut status =
+            report::status(&self.spec, view, (&snapshot.member, report), seen, &self.observer.problems);
+        self.steps.context.observer.database(&snapshot.callsign, &snapshot.member, Some(&status));
+        self.lag.steady(&mut status);
+        if self.steps.progress.borrow().database.as_deref() != Some(&status) {
+            self.steps.report(|progress| progress.database = Some(Box::new(status)));
+        }
+    }
+
+    /// Returns why it failed.
+    async fn attempt(&self, action: &Action, view: &DatabaseView, seen: &Observation) -> Option<String> {
+        let Err(error) = self.act(action, view).await else {
+            if *action != Action::Found {
+                info!(?action, probe = ?seen.probe, "database updated");
+            }
+            self.steps.happenings.tell(report::event(action, view, seen)?);
+            return None;
+        };
+        let error = format!("cannot update the database: {error}");
+        if self.error.as_ref() != Some(&error) {
+            warn!(?action, "{error}; retrying");
+        }
+        Some(error)
+    }
+
+    async fn act(&self, action: &Action, view: &DatabaseView) -> Result<(), String> {
+        let command = match action {
+            Action::Propose(set) => {
+                Command::Database(DatabaseCommand::Propose(view.version, set.clone().map(Box::new)))
+            }
+            Action::HandOver => {
+                Command::Election(ElectionInput::Switchover { to: None, reason: ResignReason::Unhealthy })
+            }
+            _ => return self.write(action, view).await,
+        };
+        self.steps.node.tell(command).await;
+        Ok(())
+    }
+
+    async fn write(&self, action: &Action, view: &DatabaseView) -> Result<(), String> {
+        let Observer { api, site: Some(site), object: Some(object), .. } = &self.observer else {
+            return Err("its object has not been read".into());
+        };
+        let permits =
+            &self.steps.write_permits(&CancellationToken::new()).hurried(matches!(action, Action::Halt(_)));
+        let purpose =
+            if matches!(view.duty, DatabaseDuty::Lead { .. }) { Purpose::Apply } else { Purpose::Delete };
+        let writer = Writer { api, site, object, permits, purpose };
+        match action {
+            Action::Patch(settings) => {
+                writer.set_role(*settings, view.in_sync.as_ref().and_then(|set| set.token.as_deref())).await
+            }
+            Action::Halt(settings) => writer.halt(*settings).await,
+            Action::Found => writer.found().await,
+            Action::FinishFounding => writer.merge(site.founded_patch(object)).await,
+            _ => Err(format!("{action:?} is not a write")),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+# CloudNativePG's distributed topology. docs/databases.md describes the format.
+object: {apiVersion: postgresql.cnpg.io/v1, kind: Cluster, resource: clusters}
+pods: {cnpg.io/cluster: "${NAME}", cnpg.io/podRole: instance}
+
+require:
+- check: {path: /spec/replica/self, oneOf: [null, "${MEMBER}"]}
+  remedy: set spec.replica.self to ${MEMBER}
+- check: {path: /spec/replica/source, oneOf: [null, "${PEER}"]}
+  remedy: set spec.replica.source to ${PEER}
+- check: {path: /spec/replica/enabled, oneOf: [null]}
+  remedy: remove spec.replica.enabled, and set spec.replica.self instead
+- check: {path: /spec/replica/minApplyDelay, oneOf: [null]}
+  remedy: remove spec.replica.minApplyDelay, because a delayed replica cannot be promoted
+- check: {path: /spec/externalClusters, contains: [{name: "${MEMBER}"}]}
+  remedy: add an entry named ${MEMBER} to spec.externalClusters
+# The probe lists only this user, and only names that end like those of instances.
+- check:
+    path: /spec/externalClusters
+    contains: [{name: "${PEER}", connectionParameters: {user: streaming_replica, application_name: "${MEMBER}-${NAME}-0"}}]
+  remedy: >-
+    give spec.externalClusters an entry named ${PEER} whose connectionParameters have user streaming_replica and
+    application_name ${MEMBER}-${NAME}-0
+- check: {path: /spec/smartShutdownTimeout, oneOf: [0]}
+  remedy: set spec.smartShutdownTimeout to 0, or the restart after a promotion refuses connections for that long
+
+role:
+  field: /spec/replica/primary
+  lead: {spec: {replica: {self: "${MEMBER}", source: "${PEER}", primary: "${MEMBER}"}}}
+  follow: {spec: {replica: {self: "${MEMBER}", source: "${PEER}", primary: "${PEER}"}}}
+  halt: {metadata: {annotations: {cnpg.io/fencedInstances: '["*"]'}}}
+  primary:
+    any:
+    - {path: /spec/replica, oneOf: [null]}
+    - {path: /spec/replica/enabled, oneOf: [false]}
+    - {path: /spec/replica/primary, oneOf: ["${MEMBER}"]}
+  changing: {path: /status/switchReplicaClusterStatus/inProgress, oneOf: [true]}
+
+token: {from: /status/demotionToken, to: /spec/replica/promotionToken}
+
+status:
+  hasData: {not: {path: /status/currentPrimary, oneOf: [null, ""]}}
+  running: {path: /status/conditions, contains: [{type: Ready, status: "True"}]}
+  identity: /status/systemID
+  # These change before another instance takes over.
+  instance: [/status/targetPrimary, /status/targetPrimaryTimestamp]
+
+synchronous:
+  field: /spec/postgresql/synchronous
+  require:
+  - check: {path: /spec/postgresql/parameters/synchronous_commit, oneOf: [null, "on", remote_apply]}
+    remedy: remove synchronous_commit from spec.postgresql.parameters, or set it to "on" or remote_apply
+  layouts:
+  - name: single
+    when: {path: /spec/instances, oneOf: [1]}
+    wait: {method: first, number: 1, maxStandbyNamesFromCluster: 0, standbyNamesPre: ["${PEER}-${NAME}-0"]}
+  # The list has one local name only. With two, they could acknowledge a commit without the other cluster.
+  - name: replicated
+    when: {path: /spec/instances, atLeast: 3}
+    enterWhen: {path: /status/readyInstances, atLeast: 3}
+    wait:
+      {method: first, number: 2, maxStandbyNamesFromCluster: 1, standbyNamesPre: ["${PEER}-${NAME}-0"], failoverQuorum: true}
+    alone: {method: first, number: 1, maxStandbyNamesFromCluster: 1, failoverQuorum: true}
+  remedy: >-
+    set spec.instances to 1, or to at least 3 and wait until 3 are ready. Otherwise a local failover could lose commits
+
+found:
+  when:
+    all:
+    - {path: /spec/bootstrap/pg_basebackup/source, oneOf: ["${PEER}"]}
+    - {path: /status/phase, oneOf: [Setting up primary]}
+  replace: /spec/bootstrap/pg_basebackup
+  with: /spec/bootstrap/initdb
+  keep: [database, owner, secret]
+  jobs: {cnpg.io/cluster: "${NAME}", cnpg.io/jobRole: pgbasebackup}
+
+probe:
+  pod: /status/currentPrimary
+  scheme: https
+  port: 8000
+  path: /pg/status
+  primary: /isPrimary
+  stopped:
+    any:
+    - {not: {path: /mightBeUnavailableMaskedError, oneOf: [null]}}
+    - {path: /isPgRewindRunning, oneOf: [true]}
+  restartPending: {path: /pendingRestart, oneOf: [true]}
+  written: /currentLsn
+  received: /receivedLsn
+  streams: /replicationInfo
+  peer: {path: "", contains: {applicationName: "${PEER}-${NAME}-0", state: streaming}}
+  synchronous: {path: /syncState, oneOf: [sync]}
+  flushed: /flushLsn
+
+rebuild:
+- check: {path: /spec/bootstrap/pg_basebackup/source, oneOf: ["${PEER}"]}
+  remedy: replace spec.bootstrap in your manifest with pg_basebackup from the source ${PEER}
+
+rewind:
+  container: postgres
+  command:
+  - bash
+  - -ec
+  - |
+    cd "$PGDATA"
+    for _ in $(seq 120); do pg_ctl status >/dev/null || break; sleep 1; done
+    if pg_ctl status; then echo "PostgreSQL is still running" >&2; exit 1; fi
+    source=$(postgres -C primary_conninfo)
+    # pg_rewind copies the primary's settings over this instance's.
+    cp override.conf custom.conf /controller/
+    trap 'cp /controller/override.conf /controller/custom.conf .; touch standby.signal' EXIT
+    chmod u+w postgresql.auto.conf
+    pg_rewind --target-pgdata=. --source-server="$source"

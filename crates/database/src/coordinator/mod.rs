@@ -1,0 +1,234 @@
+//! The next change to a member's copy or to the in-sync set. It stores nothing: a restart only repeats its timeouts.
+
+mod admission;
+mod demotion;
+mod promotion;
+mod replication;
+mod timer;
+
+use std::time::Duration;
+
+use flagship_types::{
+    DatabaseCopy, DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, Durability, InSyncSet, Instant,
+    MemberName,
+};
+
+use self::admission::Admission;
+use self::timer::Timer;
+use crate::observation::{Observation, Probe, Replication, Settings};
+use crate::planted::PlantedBug;
+
+/// After a planned move, the old primary is past the recorded position too, until it has connected.
+const DIVERGED_AFTER: Duration = Duration::from_secs(20);
+
+/// What the member's spec and its payload allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Policy {
+    /// Asynchronous while the database is being released.
+    pub durability: Durability,
+    /// The spec no longer has the database.
+    pub release: bool,
+    /// The payload is about to start: its `beforePromote` hook has run.
+    pub may_promote: bool,
+    /// The payload has stopped.
+    pub may_demote: bool,
+    /// How long the leader's copy may be down before the lead moves; `None`: for ever.
+    pub down_timeout: Option<Duration>,
+    /// Seconds of Unix time. It is only shown to people.
+    pub wall: u64,
+}
+
+/// What the caller of a [`Coordinator`] has to do. It need not report the outcome.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Action {
+    /// Write these settings and increment the counter, under a permit and only if the counter is still the observed one.
+    Patch(Settings),
+    /// Delete the database's pods and patch. Neither depends on the other.
+    Halt(Settings),
+    /// Have the operator create a new database.
+    Found,
+    /// Restore what [`Self::Found`] changed in the object.
+    FinishFounding,
+    /// Propose this set, or its removal, with the version of the view.
+    Propose(Option<InSyncSet>),
+    /// Move the lead, because this copy cannot serve.
+    HandOver,
+}
+
+/// One member's side of the database.
+#[derive(Debug, Clone)]
+pub struct Coordinator {
+    me: MemberName,
+    policy: Policy,
+    /// The stream at the previous step.
+    previous: Option<Replication>,
+    admission: Option<Admission>,
+    /// A halt has begun, and is repeated until it holds.
+    is_halting: bool,
+    timers: Timers,
+    bug: Option<PlantedBug>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Timers {
+    stalled: Timer,
+    lagging: Timer,
+    restart_pending: Timer,
+    unpromoted: Timer,
+    token: Timer,
+    down: Timer,
+    demoting: Timer,
+    halting: Timer,
+    undemoted: Timer,
+    diverged: Timer,
+}
+
+impl Coordinator {
+    /// For a process that starts.
+    pub fn new(me: MemberName) -> Self {
+        let (policy, timers) = Default::default();
+        Self { me, policy, previous: None, admission: None, is_halting: false, timers, bug: None }
+    }
+
+    /// For the simulator's tests of its own checkers.
+    #[cfg(feature = "planted-bugs")]
+    pub fn with_bug(self, bug: Option<PlantedBug>) -> Self {
+        Self { bug, ..self }
+    }
+
+    /// Call this at least once a second, with a view that was taken after the observation, and before the other methods.
+    pub fn step(
+        &mut self,
+        view: &DatabaseView,
+        seen: &Observation,
+        policy: Policy,
+        now: Instant,
+    ) -> Option<Action> {
+        self.policy = policy;
+        self.track_replication(view, seen, now);
+        self.track_promotion(view, seen, now);
+        self.track_demotion(view, seen, now);
+        // Any step that does not continue an admission ends it.
+        let admission = self.admission.take();
+        let action = match (view.duty, &view.in_sync) {
+            (DatabaseDuty::Lead { .. }, None) => self.adopt(view, seen),
+            (DatabaseDuty::Lead { .. }, Some(set)) if self.is_settled(set, seen) => {
+                self.replicate(view, set, seen, admission, now)
+            }
+            (DatabaseDuty::Lead { .. }, Some(set)) => self.promote(view, set, seen),
+            _ if !self.may_write(view, seen) => None,
+            (DatabaseDuty::Follow, _) => self.follow(view, seen),
+            (DatabaseDuty::Demote, Some(set)) => self.demote(set, seen),
+            (DatabaseDuty::Halt, Some(_)) => demotion::halt(seen),
+            _ => None,
+        };
+        self.previous = seen.replication();
+        if self.should_hand_over(view) { Some(Action::HandOver) } else { action }
+    }
+
+    /// What to tell the election.
+    pub fn report(&self, view: &DatabaseView, seen: &Observation) -> DatabaseReport {
+        let role = match seen.probe {
+            _ if view.in_sync.as_ref().is_some_and(|set| is_unrelated(set, seen)) => DatabaseRole::Unrelated,
+            Probe::Empty => DatabaseRole::Empty,
+            Probe::Stopped { .. } => DatabaseRole::Halted,
+            Probe::Primary(_) if seen.settings.primary || seen.writes == 0 => DatabaseRole::Primary,
+            Probe::Standby { .. } if self.timers.diverged.exceeds(DIVERGED_AFTER) => DatabaseRole::Diverged,
+            Probe::Standby { .. } if !seen.settings.primary => DatabaseRole::Standby,
+            _ => DatabaseRole::Unknown,
+        };
+        let can_move = match (role, &view.in_sync) {
+            (DatabaseRole::Standby, _) => seen.settings == self.following() && !seen.outdated,
+            (DatabaseRole::Primary, Some(set)) => {
+                self.is_settled(set, seen) && self.is_standby_current(set, seen)
+            }
+            _ => false,
+        };
+        DatabaseReport::new(
+            seen.id,
+            seen.instance,
+            role,
+            can_move && seen.fit && seen.writable && !seen.changing,
+        )
+    }
+
+    /// Whether the payload may start.
+    pub fn is_serving(&self, view: &DatabaseView, seen: &Observation) -> bool {
+        let is_chosen = view
+            .in_sync
+            .as_ref()
+            .is_none_or(|set| self.is_own(&set.primary, set, seen) && seen.settings.primary);
+        is_chosen && seen.takes_writes() && !seen.settings.halt && !self.awaits_restart(seen)
+    }
+
+    /// Whether nothing is left to do for a database that the spec no longer has.
+    pub fn is_released(&self, view: &DatabaseView, seen: &Observation) -> bool {
+        let is_known = matches!(view.duty, DatabaseDuty::Follow | DatabaseDuty::Lead { .. });
+        self.policy.release
+            && is_known
+            && view.in_sync.is_none()
+            && (seen.settings.primary || !seen.settings.wait)
+    }
+
+    fn is_own(&self, copy: &DatabaseCopy, set: &InSyncSet, seen: &Observation) -> bool {
+        copy.member == self.me && [seen.id, seen.instance].contains(&copy.id) && !is_unrelated(set, seen)
+    }
+
+    /// A wrong name in a spec must not stop somebody else's database (E155).
+    fn may_write(&self, view: &DatabaseView, seen: &Observation) -> bool {
+        let is_replica = !seen.settings.primary && !seen.takes_writes();
+        let is_new_replica = is_replica && seen.adoptable && !self.policy.release;
+        seen.id != 0
+            && match &view.in_sync {
+                None => is_new_replica || (is_replica && seen.writes > 0),
+                Some(set) if is_unrelated(set, seen) => false,
+                Some(set) => {
+                    seen.writes > 0 || is_new_replica || set.copies().any(|copy| self.is_own(copy, set, seen))
+                }
+            }
+    }
+
+    fn following(&self) -> Settings {
+        let wait = self.policy.durability != Durability::Asynchronous
+            && self.bug != Some(PlantedBug::StandbyDoesNotWait);
+        Settings { wait, ..Settings::default() }
+    }
+
+    fn copy(&self, id: u64) -> DatabaseCopy {
+        DatabaseCopy { member: self.me.clone(), id }
+    }
+
+    fn without_standby(&self, set: &InSyncSet) -> InSyncSet {
+        let mut next = set.clone();
+        if next.standby.take().is_some() {
+            next.alone_since = self.policy.wall;
+        }
+        next
+    }
+}
+
+fn is_unrelated(set: &InSyncSet, seen: &Observation) -> bool {
+    set.identity != 0 && seen.identity != 0 && set.identity != seen.identity
+}
+
+fn is_committed(view: &DatabaseView) -> bool {
+    view.duty == DatabaseDuty::Lead { is_committed: true }
+}
+
+fn peer_role(view: &DatabaseView) -> Option<DatabaseRole> {
+    view.peer.as_ref().map(|(_, report)| report.role)
+}
+
+/// Proposes `set` with a change, unless that changes nothing.
+fn propose(set: &InSyncSet, change: impl FnOnce(&mut InSyncSet)) -> Option<Action> {
+    let mut next = set.clone();
+    change(&mut next);
+    (next != *set).then_some(Action::Propose(Some(next)))
+}
+
+/// Writes `wanted`, unless the object has it.
+fn patch(seen: &Observation, wanted: Settings) -> Option<Action> {
+    (seen.settings != wanted || seen.outdated).then_some(Action::Patch(wanted))
+}

@@ -1,0 +1,122 @@
+//! How a leader's copy becomes the primary: adoption and founding (E155), and promotion (E158).
+
+use std::time::Duration;
+
+use flagship_types::{DatabaseDuty, DatabaseRole, DatabaseView, Durability, InSyncSet, Instant};
+
+use super::{Action, Coordinator, is_committed, patch, peer_role, propose};
+use crate::observation::{Observation, Probe, Settings};
+use crate::planted::PlantedBug;
+
+/// How long a leader that cannot begin its promotion keeps the lead from a member that could serve.
+const UNPROMOTED_TIMEOUT: Duration = Duration::from_secs(15);
+/// A copy that was in sync waits this long for the end of the old primary's log, which only saves that one a rewind.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Coordinator {
+    pub(super) fn track_promotion(&mut self, view: &DatabaseView, seen: &Observation, now: Instant) {
+        let led = view.in_sync.as_ref().filter(|_| matches!(view.duty, DatabaseDuty::Lead { .. }));
+        // An object that cannot be read says nothing about a primary that may be serving.
+        let is_read = seen.id != 0 || seen.probe == Probe::Missing;
+        let is_unpromoted = |set: &InSyncSet| match set.primary.member == self.me {
+            true => is_read && !self.is_own(&set.primary, set, seen),
+            false => self.policy.may_promote,
+        };
+        self.timers.unpromoted.track(led.is_some_and(is_unpromoted), now);
+        self.timers.down.track(led.is_some() && seen.probe == Probe::Down, now);
+        self.timers.token.track(seen.settings.token, now);
+    }
+
+    pub(super) fn should_hand_over(&mut self, view: &DatabaseView) -> bool {
+        let (Some(set), Some((peer, report))) = (&view.in_sync, &view.peer) else { return false };
+        set.copies().any(|copy| copy.is(peer, *report))
+            && (self.timers.unpromoted.fires(UNPROMOTED_TIMEOUT)
+                || self.policy.down_timeout.is_some_and(|timeout| self.timers.down.fires(timeout)))
+    }
+
+    /// The first set names the only primary, or one of two empty copies.
+    pub(super) fn adopt(&self, view: &DatabaseView, seen: &Observation) -> Option<Action> {
+        let is_unambiguous = match peer_role(view)? {
+            DatabaseRole::Empty if seen.probe == Probe::Empty => true,
+            DatabaseRole::Empty | DatabaseRole::Standby => {
+                seen.settings.primary && seen.takes_writes() && seen.identity != 0
+            }
+            _ => false,
+        };
+        let mut set = InSyncSet::new(self.copy(seen.id), None);
+        set.identity = seen.identity;
+        (is_unambiguous && seen.adoptable && !self.policy.release).then_some(Action::Propose(Some(set)))
+    }
+
+    /// Whether this copy has been promoted, and nothing of that is left to clean up.
+    pub(super) fn is_settled(&self, set: &InSyncSet, seen: &Observation) -> bool {
+        let is_recorded = set.primary.id == seen.id && set.identity != 0 && set.successor.is_none();
+        is_recorded && self.is_own(&set.primary, set, seen) && seen.settings.primary && !seen.founding
+    }
+
+    pub(super) fn promote(&self, view: &DatabaseView, set: &InSyncSet, seen: &Observation) -> Option<Action> {
+        if !set.eligible().any(|copy| self.is_own(copy, set, seen)) {
+            let is_read = seen.id != 0 || seen.probe == Probe::Missing;
+            return (self.policy.release && is_read).then_some(Action::Propose(None));
+        }
+        let wait = self.policy.durability == Durability::Strict;
+        let promoted = Settings { primary: true, wait, halt: false, token: set.token.is_some() };
+        if seen.probe == Probe::Empty {
+            let may_found =
+                set.identity == 0 && is_committed(view) && peer_role(view) == Some(DatabaseRole::Empty);
+            return may_found.then(|| patch(seen, promoted).unwrap_or(Action::Found));
+        }
+        let is_named = set.primary.member == self.me;
+        let was_moving = set.successor.as_ref().is_some_and(|copy| copy.member != self.me);
+        if is_named && was_moving && seen.settings.primary {
+            return propose(set, |set| (set.successor, set.token) = (None, None));
+        }
+        if !is_named || was_moving || set.standby.is_some() {
+            return self.take_over(set, seen);
+        }
+        if !is_committed(view)
+            || !(seen.settings.primary || self.policy.may_promote || set.primary.id == seen.id)
+        {
+            return None;
+        }
+        if let Some(position) = seen.position().filter(|position| set.fork == 0 && *position > 0) {
+            return propose(set, |set| set.fork = position);
+        }
+        if seen.founding && seen.identity != 0 {
+            return Some(Action::FinishFounding);
+        }
+        if set.token.is_some() && set.successor.is_none() && self.timers.token.exceeds(TOKEN_TIMEOUT) {
+            return propose(set, |set| set.token = None);
+        }
+        if seen.settings.primary && seen.takes_writes() && seen.identity != 0 {
+            return propose(set, |set| {
+                (set.primary.id, set.identity, set.successor, set.token) =
+                    (seen.id, seen.identity, None, None);
+            });
+        }
+        patch(seen, promoted)
+    }
+
+    /// Removes the other copy from the set. That one stays eligible for as long as this one could not be promoted.
+    fn take_over(&self, set: &InSyncSet, seen: &Observation) -> Option<Action> {
+        let runs = match seen.probe {
+            Probe::Standby { .. } | Probe::Primary(_) => true,
+            Probe::Stopped { .. } => seen.settings.halt,
+            _ => false,
+        };
+        let was_primary = set.primary.member == self.me;
+        if !runs || !seen.writable || seen.changing || !(was_primary || self.policy.may_promote) {
+            return None;
+        }
+        if self.bug == Some(PlantedBug::PromotedBeforeRemoval) && !seen.settings.primary {
+            return Some(Action::Patch(Settings { primary: true, ..Settings::default() }));
+        }
+        let mut next = self.without_standby(set);
+        next.primary = self.copy(if was_primary { seen.id } else { seen.instance });
+        next.fork = seen.position().unwrap_or_default();
+        next.token.take_if(|_| was_primary);
+        let was_in_sync = set.copies().any(|copy| self.is_own(copy, set, seen));
+        next.successor = (!was_in_sync).then(|| next.primary.clone());
+        Some(Action::Propose(Some(next)))
+    }
+}
