@@ -143,6 +143,45 @@ spec:
                   leader it hands over as soon as another member is healthy.
                 nullable: true
                 type: boolean
+              database:
+                description: A replicated database whose primary follows the leader.
+                nullable: true
+                properties:
+                  durability:
+                    description: Whether commits wait for the other cluster.
+                    enum:
+                    - Synchronous
+                    - Strict
+                    - Asynchronous
+                    nullable: true
+                    type: string
+                  name:
+                    description: >-
+                      The name of the database object in this namespace. It must be the same in both
+                      clusters.
+                    maxLength: 63
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
+                  preset:
+                    description: "The built-in preset for the database's operator: cloudnative-pg."
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  presetConfigMap:
+                    description: A ConfigMap in this namespace whose key preset.yaml holds a preset of your own.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: set exactly one of preset and presetConfigMap
+                  rule: has(self.preset) != has(self.presetConfigMap)
+                - message: "name is immutable: remove database, wait until status.database is gone, and add it again"
+                  rule: self.name == oldSelf.name
               election:
                 description: Election, failover and failback settings.
                 properties:
@@ -754,6 +793,10 @@ spec:
                 with apply.kubeConfig the payload runs in a remote cluster, so each entry of
                 follow must set addresses and must not set local
               rule: "!has(self.follow) || !has(self.apply) || !has(self.apply.kubeConfig) || self.follow.all(f, has(f.addresses) && !has(f.local))"
+            - message: "a database fails over without loss only in Quorum mode: set election.mode to Quorum, or set database.durability to Asynchronous"
+              rule: "!has(self.database) || (has(self.database.durability) && self.database.durability == 'Asynchronous') || (has(self.election) && has(self.election.mode) && self.election.mode == 'Quorum')"
+            - message: "database cannot be used with apply.kubeConfig: run a daemon in the database's cluster"
+              rule: "!has(self.database) || !has(self.apply) || !has(self.apply.kubeConfig)"
           status:
             default:
               leading: false
@@ -842,22 +885,72 @@ spec:
                     type: string
                   inSync:
                     description: >-
-                      The copies of the database that have every acknowledged commit, the primary
-                      first. Only their members may lead.
-                    items:
-                      description: One member's copy of the database.
-                      properties:
-                        id:
-                          description: A hexadecimal number that changes when the data is replaced.
-                          type: string
-                        member:
-                          description: The member in whose cluster it runs.
-                          type: string
-                      required:
-                      - id
-                      - member
-                      type: object
-                    type: array
+                      The copies of the database that have every acknowledged commit. Only their
+                      members may lead.
+                    nullable: true
+                    properties:
+                      aloneSince:
+                        description: Since when there is no standby, in seconds of Unix time.
+                        type: string
+                      fork:
+                        description: The log position of the last promotion, until the other copy follows.
+                        type: string
+                      identity:
+                        description: A hash of the database's system identifier.
+                        type: string
+                      primary:
+                        description: The copy that takes writes, or is about to.
+                        properties:
+                          id:
+                            description: Changes when the data is replaced.
+                            type: string
+                          member:
+                            description: The member in whose cluster it runs.
+                            type: string
+                        required:
+                        - id
+                        - member
+                        type: object
+                      standby:
+                        description: The copy that commits wait for.
+                        nullable: true
+                        properties:
+                          id:
+                            description: Changes when the data is replaced.
+                            type: string
+                          member:
+                            description: The member in whose cluster it runs.
+                            type: string
+                        required:
+                        - id
+                        - member
+                        type: object
+                      successor:
+                        description: The target of a planned move.
+                        nullable: true
+                        properties:
+                          id:
+                            description: Changes when the data is replaced.
+                            type: string
+                          member:
+                            description: The member in whose cluster it runs.
+                            type: string
+                        required:
+                        - id
+                        - member
+                        type: object
+                      token:
+                        description: >-
+                          The demotion token of a planned move. It names a log position, and is not a
+                          credential.
+                        nullable: true
+                        type: string
+                    required:
+                    - aloneSince
+                    - fork
+                    - identity
+                    - primary
+                    type: object
                   leaseDuration:
                     description: "Quorum mode only: how long the leader lease lasts."
                     nullable: true
@@ -911,6 +1004,75 @@ spec:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
+              database:
+                description: >-
+                  The state of the database. Present while spec.database is set, and afterwards
+                  until the leader has released it.
+                nullable: true
+                properties:
+                  aloneSince:
+                    description: >-
+                      Since when no standby is in sync. A member that was unreachable at that time
+                      may not know it.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  durability:
+                    default: Synchronous
+                    description: The durability that applies while this member leads.
+                    enum:
+                    - Synchronous
+                    - Strict
+                    - Asynchronous
+                    type: string
+                  members:
+                    description: The members with a copy, this one first.
+                    items:
+                      description: One member's copy of the database.
+                      properties:
+                        inSync:
+                          default: false
+                          description: >-
+                            Whether it has every acknowledged commit, according to the configuration stored
+                            here.
+                          type: boolean
+                        lagBytes:
+                          description: |-
+                            How much of the primary's log it lacks. Present only in the leader's status, while the copy streams. Refreshed every
+                            30 seconds.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        name:
+                          description: The member.
+                          type: string
+                        role:
+                          description: Primary, Standby, Empty, Halted, Diverged, Unrelated or Unknown.
+                          type: string
+                      required:
+                      - name
+                      - role
+                      type: object
+                    type: array
+                  name:
+                    description: The name of the database object.
+                    type: string
+                  preset:
+                    description: The built-in preset in use.
+                    nullable: true
+                    type: string
+                  presetConfigMap:
+                    description: The ConfigMap of the preset in use.
+                    nullable: true
+                    type: string
+                  problems:
+                    description: What is wrong with the database in this cluster, each with its remedy.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - name
+                type: object
               epoch:
                 description: |-
                   When the daemon process that last wrote this status started this member, in milliseconds since the
@@ -1390,22 +1552,72 @@ spec:
                     type: string
                   inSync:
                     description: >-
-                      The copies of the database that have every acknowledged commit, the primary
-                      first. Only their members may lead.
-                    items:
-                      description: One member's copy of the database.
-                      properties:
-                        id:
-                          description: A hexadecimal number that changes when the data is replaced.
-                          type: string
-                        member:
-                          description: The member in whose cluster it runs.
-                          type: string
-                      required:
-                      - id
-                      - member
-                      type: object
-                    type: array
+                      The copies of the database that have every acknowledged commit. Only their
+                      members may lead.
+                    nullable: true
+                    properties:
+                      aloneSince:
+                        description: Since when there is no standby, in seconds of Unix time.
+                        type: string
+                      fork:
+                        description: The log position of the last promotion, until the other copy follows.
+                        type: string
+                      identity:
+                        description: A hash of the database's system identifier.
+                        type: string
+                      primary:
+                        description: The copy that takes writes, or is about to.
+                        properties:
+                          id:
+                            description: Changes when the data is replaced.
+                            type: string
+                          member:
+                            description: The member in whose cluster it runs.
+                            type: string
+                        required:
+                        - id
+                        - member
+                        type: object
+                      standby:
+                        description: The copy that commits wait for.
+                        nullable: true
+                        properties:
+                          id:
+                            description: Changes when the data is replaced.
+                            type: string
+                          member:
+                            description: The member in whose cluster it runs.
+                            type: string
+                        required:
+                        - id
+                        - member
+                        type: object
+                      successor:
+                        description: The target of a planned move.
+                        nullable: true
+                        properties:
+                          id:
+                            description: Changes when the data is replaced.
+                            type: string
+                          member:
+                            description: The member in whose cluster it runs.
+                            type: string
+                        required:
+                        - id
+                        - member
+                        type: object
+                      token:
+                        description: >-
+                          The demotion token of a planned move. It names a log position, and is not a
+                          credential.
+                        nullable: true
+                        type: string
+                    required:
+                    - aloneSince
+                    - fork
+                    - identity
+                    - primary
+                    type: object
                   leaseDuration:
                     description: "Quorum mode only: how long the leader lease lasts."
                     nullable: true
