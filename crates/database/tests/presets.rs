@@ -1,0 +1,184 @@
+//! The built-in preset on objects and probe answers, and presets that must be refused.
+
+use flagship_database::{Names, Preset, Probe, ROLE_ANNOTATION, Replication, Settings, Site};
+use flagship_types::Durability;
+use json_patch::merge;
+use serde_json::{Value, json};
+
+const TEXT: &str = include_str!("../presets/cloudnative-pg.yaml");
+const FOLLOWING: Settings = Settings { primary: false, wait: true, halt: false, token: false };
+const LEADING: Settings = Settings { primary: true, ..FOLLOWING };
+
+fn site() -> Site {
+    let names = Names { fleet: "shop".into(), name: "db".into(), member: "a".into(), peer: Some("b".into()) };
+    Preset::built_in("cloudnative-pg")
+        .and_then(|preset| preset.site(names, Durability::Synchronous))
+        .expect("a valid preset")
+}
+
+fn cluster() -> Value {
+    json!({
+        "metadata": {"name": "db", "uid": "u1", "resourceVersion": "7"},
+        "spec": {
+            "instances": 1,
+            "smartShutdownTimeout": 0,
+            "replica": {"self": "a", "source": "b"},
+            "bootstrap": {"pg_basebackup": {"source": "b", "owner": "app"}},
+            "externalClusters": [
+                {"name": "a"},
+                {"name": "b", "connectionParameters": {"user": "streaming_replica", "application_name": "a-db-0"}},
+            ],
+        },
+        "status": {"currentPrimary": "db-1", "targetPrimary": "db-1", "systemID": "42"},
+    })
+}
+
+fn with(object: &Value, patch: &Value) -> Value {
+    let mut object = object.clone();
+    merge(&mut object, patch);
+    object
+}
+
+fn set(object: &Value, settings: Settings) -> Value {
+    with(object, &site().role_patch(object, settings, Some("t")))
+}
+
+#[test]
+fn every_setting_reads_back_as_written() {
+    for bits in 0..16 {
+        let [primary, wait, halt, token] = [1, 2, 4, 8].map(|bit| bits & bit != 0);
+        let settings = Settings { primary, wait, halt, token };
+        let seen = site().observe(&set(&cluster(), settings), None);
+        assert_eq!((seen.settings, seen.writes, seen.outdated, seen.fit), (settings, 1, false, true));
+    }
+}
+
+#[test]
+fn the_stored_id_does_not_change() {
+    assert_eq!(site().observe(&cluster(), None).id, 0x9392_6d17_586d_edf3);
+}
+
+#[test]
+fn only_a_token_issued_after_the_demotion_counts() {
+    let issue = |object: &Value, token| with(object, &json!({"status": {"demotionToken": token}}));
+    let demoted = set(&issue(&set(&cluster(), LEADING), "old"), FOLLOWING);
+    assert_eq!(site().observe(&demoted, None).token, None);
+    assert_eq!(site().observe(&set(&issue(&demoted, "new"), FOLLOWING), None).token.as_deref(), Some("new"));
+}
+
+#[test]
+fn a_local_failover_replaces_a_standby_but_not_a_primary() {
+    for (settings, is_same) in [(FOLLOWING, false), (LEADING, true)] {
+        let after = with(&set(&cluster(), settings), &json!({"status": {"targetPrimary": "db-2"}}));
+        assert_eq!(
+            site().observe(&after, None).instance == site().observe(&cluster(), None).instance,
+            is_same
+        );
+    }
+}
+
+#[test]
+fn commits_wait_for_a_local_replica_only_once_three_were_ready() {
+    let scale = |object: &Value, all, ready| {
+        set(&with(object, &json!({"spec": {"instances": all}, "status": {"readyInstances": ready}})), LEADING)
+    };
+    let three = scale(&cluster(), 3, 3);
+    for (object, number, fit) in
+        [(scale(&cluster(), 3, 1), 1, false), (scale(&three, 3, 2), 2, true), (scale(&three, 2, 2), 1, false)]
+    {
+        assert_eq!(object["spec"]["postgresql"]["synchronous"]["number"], number);
+        assert_eq!(site().observe(&object, None).fit, fit);
+    }
+}
+
+#[test]
+fn what_others_write_is_not_taken_for_flagships() {
+    let edited = with(
+        &set(&cluster(), LEADING),
+        &json!({
+            "metadata": {
+                "annotations": {"cnpg.io/fencedInstances": "[\"*\"]", ROLE_ANNOTATION: r#"{"fleet":"other","writes":1}"#},
+                "managedFields": [{"manager": "flux", "fieldsV1": {"f:spec": {"f:replica": {"f:primary": {}}}}}],
+            },
+            "spec": {"postgresql": {"synchronous": {"standbyNamesPre": ["b-db-0", "backup"]}}},
+        }),
+    );
+    assert_eq!(site().settings(&edited), Settings { wait: false, ..LEADING });
+    assert!(site().problems(&edited)[0].contains("remove spec.replica.primary"));
+    assert!(site().foreign(&edited).is_some());
+}
+
+#[test]
+fn a_doubtful_answer_is_never_synchronous() {
+    let row =
+        json!({"applicationName": "b-db-0", "state": "streaming", "syncState": "sync", "flushLsn": "1/A"});
+    let answer = |rows| json!({"isPrimary": true, "currentLsn": "1/B", "replicationInfo": rows});
+    let stream = |synchronous| {
+        Probe::Primary(Some(Replication { written: 0x1_0000_000B, flushed: 0x1_0000_000A, synchronous }))
+    };
+    for (answer, expected) in [
+        (answer(json!([row])), stream(true)),
+        (answer(json!([with(&row, &json!({"syncState": "quorum"}))])), stream(false)),
+        (answer(json!([with(&row, &json!({"flushLsn": "FFFFFFFFF/0"}))])), Probe::Primary(None)),
+        (answer(json!([row, row])), Probe::Primary(None)),
+        (json!({"isPrimary": true, "mightBeUnavailableMaskedError": "x"}), Probe::Stopped { primary: true }),
+        (json!({"isPrimary": "true"}), Probe::Unreadable),
+        (json!([1]), Probe::Unreadable),
+    ] {
+        assert_eq!(site().observe(&cluster(), Some(&answer)).probe, expected, "{answer}");
+    }
+    let local =
+        with(&cluster(), &json!({"spec": {"postgresql": {"parameters": {"synchronous_commit": "local"}}}}));
+    assert_eq!(site().observe(&local, Some(&answer(json!([row])))).probe, stream(false));
+}
+
+#[test]
+fn only_a_copy_that_waits_for_its_peer_is_founded_and_its_spec_is_restored() {
+    let empty = with(
+        &cluster(),
+        &json!({"status": {"currentPrimary": null, "systemID": null, "phase": "Setting up primary"}}),
+    );
+    assert_eq!(site().observe(&empty, None).probe, Probe::Empty);
+    for change in [
+        json!({"status": null}),
+        json!({"status": {"currentPrimary": "db-1"}}),
+        json!({"spec": {"bootstrap": {"pg_basebackup": null, "recovery": {"source": "b"}}}}),
+    ] {
+        assert_eq!(site().observe(&with(&empty, &change), None).probe, Probe::Down, "{change}");
+    }
+    let founding = with(&empty, &site().founding_patch(&empty).unwrap());
+    assert_eq!(founding["spec"]["bootstrap"], json!({"initdb": {"owner": "app"}}));
+    assert_eq!(with(&founding, &site().founded_patch(&founding))["spec"], empty["spec"]);
+}
+
+#[test]
+fn a_pod_name_cannot_redirect_the_probe() {
+    assert!(site().probe_path("shop", &cluster()).is_some());
+    assert_eq!(
+        site()
+            .probe_path("shop", &with(&cluster(), &json!({"status": {"currentPrimary": "x/../../secrets"}}))),
+        None
+    );
+}
+
+#[test]
+fn an_invalid_preset_is_refused_with_its_cause() {
+    assert_eq!(
+        Preset::parse(&format!("\u{feff}{}", TEXT.replace('\n', "\r\n"))),
+        Preset::built_in("cloudnative-pg")
+    );
+    for (from, to, cause) in [
+        ("pods: {cnpg.io/cluster: \"${NAME}\", ", "pods: {", "pods must"),
+        ("${PEER}", "${LEADER}", "variable"),
+        ("/pg/status", "/../../secrets", "probe.path"),
+        ("identity: /status", "identity: .status", "JSON Pointer"),
+        ("oneOf: [0]", "equals: 0", "a check must"),
+        ("\ntoken:", "\ntokens:", "tokens"),
+        ("primary: \"${PEER}\"", "primary: \"${MEMBER}\"", "different values"),
+        ("{metadata: {annotations:", "{metadata: {ownerReferences:", "nothing else"),
+        ("# The probe", &"#".repeat(70_000), "64 KiB"),
+    ] {
+        let error = Preset::parse(&TEXT.replace(from, to)).unwrap_err();
+        assert!(error.contains(cause), "{from}: {error}");
+    }
+}
