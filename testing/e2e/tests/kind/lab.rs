@@ -24,7 +24,7 @@ pub(crate) const SETTLE: Duration = Duration::from_secs(180);
 const WATCH_TIMEOUT: Duration = Duration::from_secs(15);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// What befalls sheffield may befall one of two nodes.
-const PLOTS: [Plot; 2] = [
+pub(crate) const PLOTS: [Plot; 2] = [
     Plot { name: "newyork", address: Ipv4Addr::new(172, 18, 100, 100), nodes: 1 },
     Plot { name: "sheffield", address: Ipv4Addr::new(172, 18, 100, 200), nodes: 2 },
 ];
@@ -156,13 +156,7 @@ impl Lab {
     /// Removes the clusters, unless they are to be kept.
     pub(crate) async fn close(self) -> Result<()> {
         drop(self);
-        if std::env::var_os("KIND_KEEP").is_some() {
-            return Ok(());
-        }
-        witness::remove().await?;
-        let arguments =
-            kind::Arguments { state_dir: state_dir(), force_clean: true, ..kind::Arguments::default() };
-        kind::run(arguments).await.map(drop)
+        remove_clusters().await
     }
 
     /// Undoes every fault, whatever it was, and what was made for it.
@@ -231,17 +225,33 @@ impl Lab {
 impl Drop for Lab {
     /// However the test ends, no rule and no paused node stays.
     fn drop(&mut self) {
-        let script = format!(
-            "{}; docker unpause newyork-control-plane sheffield-control-plane sheffield-worker",
-            unblock_script()
-        );
-        // What there is nothing to undo of fails.
-        let _ = Command::new("sh").args(["-c", &script]).output();
+        unblock_and_unpause();
     }
 }
 
+/// For the end of a test, where nothing can be awaited.
+pub(crate) fn unblock_and_unpause() {
+    let script = format!(
+        "{}; docker unpause newyork-control-plane sheffield-control-plane sheffield-worker",
+        unblock_script()
+    );
+    // What there is nothing to undo of fails.
+    let _ = Command::new("sh").args(["-c", &script]).output();
+}
+
+/// Removes the clusters and the witness, unless they are to be kept.
+pub(crate) async fn remove_clusters() -> Result<()> {
+    if std::env::var_os("KIND_KEEP").is_some() {
+        return Ok(());
+    }
+    witness::remove().await?;
+    let arguments =
+        kind::Arguments { state_dir: state_dir(), force_clean: true, ..kind::Arguments::default() };
+    kind::run(arguments).await.map(drop)
+}
+
 /// Not the user's own clusters: a cluster newyork of theirs is refused, never touched.
-fn state_dir() -> PathBuf {
+pub(crate) fn state_dir() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join("kind")
 }
 
@@ -273,7 +283,7 @@ fn ready(conditions: &Value) -> bool {
 }
 
 /// Drops what goes from any of these addresses to any of those.
-async fn drop_packets(from: &[Ipv4Addr], to: &[Ipv4Addr]) -> Result<()> {
+pub(crate) async fn drop_packets(from: &[Ipv4Addr], to: &[Ipv4Addr]) -> Result<()> {
     let list =
         |addresses: &[Ipv4Addr]| addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let (from, to) = (list(from), list(to));

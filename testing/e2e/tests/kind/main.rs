@@ -11,6 +11,7 @@
 
 mod adoption;
 mod control_plane;
+mod database;
 mod fault;
 mod guard;
 mod lab;
@@ -70,6 +71,11 @@ fn guarded_pods_stop_with_the_lease() {
 #[test]
 fn adoption_restarts_no_pod_and_survives_interruptions() {
     alone(adoption::run());
+}
+
+#[test]
+fn database_loses_no_commit() {
+    alone(database::run());
 }
 
 fn alone(series: impl Future<Output = Result<()>>) {

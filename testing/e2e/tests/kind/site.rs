@@ -45,7 +45,7 @@ pub(crate) struct Site {
     web_command: Value,
     /// Its nodes, that of the control plane first.
     nodes: Vec<Node>,
-    _load_balancer: JoinSet<()>,
+    load_balancer: JoinSet<()>,
 }
 
 /// A container that is a node.
@@ -113,7 +113,12 @@ impl Site {
         let entrypoint =
             run("docker", &["inspect", "-f", "{{json .Config.Entrypoint}}", &web_image()]).await?;
         let web_command = serde_json::from_str(&entrypoint)?;
-        Ok(Self { name, address, watch, client, web_command, nodes, _load_balancer: load_balancer })
+        Ok(Self { name, address, watch, client, web_command, nodes, load_balancer })
+    }
+
+    /// Saves the polling once every Service has its address.
+    pub(crate) fn stop_load_balancer(&mut self) {
+        self.load_balancer.abort_all();
     }
 
     /// The node with its API server.

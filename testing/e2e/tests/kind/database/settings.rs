@@ -1,0 +1,93 @@
+//! Changes that a user makes to a running database.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::commits::{self, Audit, Primary};
+use super::failures::{self, Fault};
+use super::fleet::{Fleet, Member};
+use super::health::{eventually, settle};
+use super::moves;
+
+pub(super) async fn rebuild(fleet: &Fleet) -> Result<String> {
+    let start = settle(fleet).await?;
+    let uid = async || start.standby.cluster().await.map(|mut cluster| cluster["metadata"]["uid"].take());
+    let before = uid().await?;
+    fleet.flagship(&["database", "rebuild", start.standby.site.name, "--yes"]).await?;
+    eventually(async || {
+        ensure!(uid().await? != before, "the Cluster was not replaced");
+        Ok(())
+    })
+    .await?;
+    let audit = commits::verify(fleet, start, Primary::Stayed).await?;
+    Ok(format!("{audit}. Switchover to the new copy: {}", moves::switchover(fleet).await?))
+}
+
+pub(super) async fn guard(fleet: &Fleet) -> Result<String> {
+    fleet.edit(&json!({"election": {"guard": true}})).await?;
+    let planned = moves::switchover(fleet).await.context("switchover")?;
+    let cut = failures::failover(fleet, Fault::Cut).await.context("cut")?;
+    Ok(format!("switchover: {planned}. Cut: {cut}"))
+}
+
+pub(super) async fn adopt(fleet: &Fleet) -> Result<String> {
+    let start = settle(fleet).await?;
+    fleet.edit(&json!({"database": null})).await?;
+    eventually(async || {
+        for member in &fleet.members {
+            let status = member.status().await?;
+            let left = [&status["database"], &status["configuration"]["inSync"]];
+            ensure!(left.iter().all(|one| one.is_null()), "{} still has {}", member.site.name, json!(left));
+        }
+        Ok(())
+    })
+    .await?;
+    commits::await_next(start.primary).await?;
+    fleet.restore().await?;
+    Ok(commits::verify(fleet, start, Primary::Stayed).await?.to_string())
+}
+
+pub(super) async fn instances(fleet: &Fleet) -> Result<String> {
+    let start = settle(fleet).await?;
+    let is_scaled = *start.standby.applier.instances.borrow() == 3;
+    let refusal =
+        if is_scaled { "2 not tried" } else { refuse_two(start.standby).await.map(|()| "2 refused")? };
+    for member in &fleet.members {
+        member.applier.instances.send_replace(3);
+    }
+    commits::await_next(start.primary).await?;
+    let scaled = commits::verify(fleet, start, Primary::Stayed).await.context("scale to 3")?;
+    let primary = local_failover(fleet, start.primary).await.context("failover in the primary's cluster")?;
+    let standby = local_failover(fleet, start.standby).await.context("failover in the standby's cluster")?;
+    let planned = moves::switchover(fleet).await.context("switchover")?;
+    Ok(format!(
+        "{refusal}. Scaling to 3: {scaled}. Local failover of the primary: {primary}. Of the standby: {standby}. \
+         Switchover: {planned}"
+    ))
+}
+
+async fn refuse_two(member: &Member) -> Result<()> {
+    member.applier.instances.send_replace(2);
+    eventually(async || {
+        let problems = member.status().await?["database"]["problems"].to_string();
+        ensure!(problems.contains("spec.instances"), "2 instances are not refused: {problems}");
+        Ok(())
+    })
+    .await
+}
+
+async fn local_failover(fleet: &Fleet, member: &Member) -> Result<Audit> {
+    let start = settle(fleet).await?;
+    let name = member.primary_pod().await?;
+    let pod =
+        member.instances().await?.into_iter().find(|pod| pod.name() == name).context("no primary pod")?;
+    // A clean shutdown would send the replicas everything.
+    pod.init_process().await?.signal("-KILL").await?;
+    pod.delete().await?;
+    eventually(async || {
+        ensure!(member.primary_pod().await? != name, "no instance has taken over from {name}");
+        Ok(())
+    })
+    .await?;
+    commits::verify(fleet, start, Primary::Stayed).await
+}
