@@ -94,7 +94,6 @@ fn record(member: usize, name: MemberName, leader: Option<&MemberName>) -> Recor
         leader: leader.cloned(),
         config: ConfigVersion(1),
         interrupted: false,
-        database: None,
         fences: false,
         quorum: false,
         promoted: Term::NONE,

@@ -185,10 +185,10 @@ impl Driver {
             Command::Guarded(guarded) => machine.guarded(guarded, now),
             Command::Database(DatabaseCommand::Report(report)) => machine.report_database(report, now),
             Command::Database(DatabaseCommand::Propose(seen, set)) => {
-                machine.propose_in_sync(seen, set.map(|set| *set), now)
+                machine.propose_in_sync(seen, set.map(|set| *set), now);
             }
             Command::Database(DatabaseCommand::View(reply)) => {
-                drop(reply.send(machine.election().database_view()))
+                drop(reply.send(machine.election().database_view()));
             }
             Command::Away(grace) => machine.away(grace, now),
             Command::Leave => machine.leave(now),

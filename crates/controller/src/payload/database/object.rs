@@ -155,7 +155,7 @@ impl Writer<'_> {
             self.permitted().await?;
             match api.patch(site, &params, &Patch::Apply(site.role_patch(&object, settings, token))).await {
                 Err(error) if error.is_conflict() => {
-                    object = api.get(site).await.map_err(|error| error.to_string())?
+                    object = api.get(site).await.map_err(|error| error.to_string())?;
                 }
                 result => return result.map_err(|error| error.to_string()),
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flagship_database::{Names, Observation, Preset, Probe, Site, stored_peer};
 use flagship_k8s_api::{DatabaseSpec, MULTICLUSTER_LABEL};
-use flagship_types::{DatabaseDuty, DatabaseView};
+use flagship_types::{DatabaseDuty, DatabaseView, InSyncSet};
 use futures::future::{OptionFuture, join};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -43,7 +43,7 @@ impl Observer {
 
     /// The set comes first: commits must wait for its standby, whoever else appears.
     pub(super) fn peer(&self, view: &DatabaseView) -> Option<String> {
-        let listed = view.in_sync.iter().flat_map(|set| set.eligible()).map(|copy| &copy.member);
+        let listed = view.in_sync.iter().flat_map(InSyncSet::eligible).map(|copy| &copy.member);
         let other = listed
             .chain(view.peer.as_ref().map(|(name, _)| name))
             .find(|name| name.as_str() != self.names.member);
@@ -109,7 +109,7 @@ impl Observer {
         match tried {
             Some(Ok(())) => self.tried = Some((Instant::now(), primary)),
             Some(Err(error)) => {
-                self.problems.push(format!("the role of {title} cannot be changed now: {error}"))
+                self.problems.push(format!("the role of {title} cannot be changed now: {error}"));
             }
             None => {}
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flagship_database::{Action, Observation};
 use flagship_k8s_api::{DatabaseMemberStatus, DatabaseSpec, DatabaseStatus};
-use flagship_types::{DatabaseReport, DatabaseRole, DatabaseView, MemberName};
+use flagship_types::{DatabaseReport, DatabaseRole, DatabaseView, InSyncSet, MemberName};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::time::Instant;
@@ -24,7 +24,7 @@ pub(super) fn status(
     problems: &[String],
 ) -> DatabaseStatus {
     let set = view.in_sync.as_ref();
-    let copies = || set.into_iter().flat_map(|set| set.copies());
+    let copies = || set.into_iter().flat_map(InSyncSet::copies);
     let member = |name: &MemberName, report: DatabaseReport| DatabaseMemberStatus {
         name: name.to_string(),
         role: report.role.as_str().into(),
