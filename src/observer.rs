@@ -5,9 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flagship_controller::{LeadPhase, ObservedCondition, Observer, PayloadResult};
-use flagship_k8s_api::{GuardStatus, MultiClusterStatus};
+use flagship_k8s_api::{DatabaseStatus, GuardStatus, MultiClusterStatus};
 use flagship_node::NodeHandle;
-use flagship_telemetry::{Condition, Leadership, MemberRecorder, Outcome, Phase, Running, Telemetry};
+use flagship_telemetry::{
+    Condition, DatabaseCopyFigures, DatabaseFigures, Leadership, MemberRecorder, Outcome, Phase, Running,
+    Telemetry,
+};
 use flagship_types::{Callsign, MemberName, Role};
 
 type Members = BTreeMap<(Callsign, MemberName), Running>;
@@ -39,6 +42,16 @@ fn outcome(result: PayloadResult) -> Outcome {
         PayloadResult::Failure => Outcome::Failure,
         PayloadResult::Superseded => Outcome::Superseded,
     }
+}
+
+fn database_figures(status: &DatabaseStatus) -> DatabaseFigures {
+    let copies = status.members.iter().map(|copy| DatabaseCopyFigures {
+        member: copy.name.clone(),
+        role: copy.role.clone(),
+        in_sync: copy.in_sync,
+        lag_bytes: copy.lag_bytes.and_then(|lag| lag.try_into().ok()),
+    });
+    DatabaseFigures { durability: status.durability.into(), copies: copies.collect() }
 }
 
 impl Observer for TelemetryObserver {
@@ -90,6 +103,12 @@ impl Observer for TelemetryObserver {
         let count = |pods: i64| pods.try_into().unwrap_or(0);
         if let Some(recorder) = self.recorder(callsign, member) {
             recorder.guarded_pods(status.map(|status| (count(status.guarded_pods), count(status.pods))));
+        }
+    }
+
+    fn database(&self, callsign: &Callsign, member: &MemberName, status: Option<&DatabaseStatus>) {
+        if let Some(recorder) = self.recorder(callsign, member) {
+            recorder.database(status.map(database_figures));
         }
     }
 

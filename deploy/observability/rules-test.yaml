@@ -378,3 +378,92 @@ tests:
         exp_samples:
           - {labels: '{alertname="FlagshipNotGuarded", member="leader"}', value: 1}
           - {labels: '{alertname="FlagshipNotGuarded", member="standby"}', value: 1}
+
+  - name: a standby is out of the set and does not know it, or the probe of either copy fails
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_database_durability{callsign="out", member="a", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="out", member="a", copy="a", role="Primary"}', values: 1x9}
+      - {series: 'flagship_database_role{callsign="out", member="a", copy="b", role="Standby"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="out", member="a", copy="a"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="out", member="a", copy="b"}', values: 0x9}
+      - {series: 'flagship_database_durability{callsign="out", member="b", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="out", member="b", copy="a", role="Primary"}', values: 1x9}
+      - {series: 'flagship_database_role{callsign="out", member="b", copy="b", role="Standby"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="out", member="b", copy="a"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="out", member="b", copy="b"}', values: 1x9}
+      - {series: 'flagship_database_durability{callsign="primary-unknown", member="a", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="primary-unknown", member="a", copy="a", role="Primary"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="primary-unknown", member="a", copy="b", role="Standby"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="primary-unknown", member="a", copy="a"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="primary-unknown", member="a", copy="b"}', values: 1x9}
+      - {series: 'flagship_database_durability{callsign="standby-unknown", member="a", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="standby-unknown", member="a", copy="a", role="Primary"}', values: 1x9}
+      - {series: 'flagship_database_role{callsign="standby-unknown", member="a", copy="b", role="Standby"}', values: 0x9}
+      - {series: 'flagship_database_in_sync{callsign="standby-unknown", member="a", copy="a"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="standby-unknown", member="a", copy="b"}', values: 1x9}
+    promql_expr_test:
+      - eval_time: 4m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipNoStandbyInSync", callsign="out"}', value: 1}
+          - {labels: '{alertname="FlagshipNoStandbyInSync", callsign="primary-unknown"}', value: 1}
+          - {labels: '{alertname="FlagshipNoStandbyInSync", callsign="standby-unknown"}', value: 1}
+
+  - name: a database's switchover, a restart of its standby and Asynchronous durability raise no alert
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_database_durability{callsign="move", member="a", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="move", member="a", copy="a", role="Primary"}', values: 1 0x8}
+      - {series: 'flagship_database_role{callsign="move", member="a", copy="b", role="Standby"}', values: 1 0x8}
+      - {series: 'flagship_database_in_sync{callsign="move", member="a", copy="a"}', values: 1 1 0 0 1x5}
+      - {series: 'flagship_database_in_sync{callsign="move", member="a", copy="b"}', values: 1x9}
+      - {series: 'flagship_database_role{callsign="move", member="a", copy="b", role="Primary"}', values: 0 0 1x7}
+      - {series: 'flagship_database_role{callsign="move", member="a", copy="a", role="Standby"}', values: 0 0 0 1x6}
+      - {series: 'flagship_database_durability{callsign="restart", member="a", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_database_role{callsign="restart", member="a", copy="a", role="Primary"}', values: 1x9}
+      - {series: 'flagship_database_role{callsign="restart", member="a", copy="b", role="Standby"}', values: 1 0 0 1x6}
+      - {series: 'flagship_database_in_sync{callsign="restart", member="a", copy="a"}', values: 1x9}
+      - {series: 'flagship_database_in_sync{callsign="restart", member="a", copy="b"}', values: 1 0x3 1x4}
+      - {series: 'flagship_database_durability{callsign="async", member="a", durability="Asynchronous"}', values: 1x9}
+      - {series: 'flagship_database_durability{callsign="async-leader", member="a", durability="Asynchronous"}', values: 1x9}
+      - {series: 'flagship_database_durability{callsign="async-leader", member="b", durability="Asynchronous"}', values: 0x9}
+      - {series: 'flagship_role{callsign="async-leader", member="a", role="Leader"}', values: 1x9}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 4m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+
+  - name: a diverged copy raises one alert until it is rewound, and a stale series raises none
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_database_role{callsign="forked", member="a", copy="b", role="Diverged"}', values: 1x3 0x5}
+      - {series: 'flagship_database_role{callsign="forked", member="b", copy="b", role="Diverged"}', values: 1x3 0x5}
+      - {series: 'flagship_database_role{callsign="rewound", member="a", copy="b", role="Diverged", pod="old"}', values: 1 _}
+      - {series: 'flagship_database_role{callsign="rewound", member="a", copy="b", role="Diverged", pod="new"}', values: _ 0x8}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 2m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipDatabaseDiverged", callsign="forked", copy="b"}', value: 1}
+      - eval_time: 4m
+        expr: *firing
+        exp_samples: []

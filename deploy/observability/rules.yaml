@@ -153,6 +153,34 @@ groups:
         annotations:
           summary: The guard is on in fleet {{ $labels.callsign }}, but pods on {{ $labels.member }} are unguarded, or would be after a failover.
           runbook: docs/troubleshooting.md#flagshipnotguarded
+      # Each member must see both copies running and in the set, because the set stays as it is while a probe fails.
+      # The leader's durability is the one that applies.
+      - alert: FlagshipNoStandbyInSync
+        expr: |
+          group by (callsign) (
+            flagship_database_durability{durability="Asynchronous"} == 0
+            unless on (cluster, callsign, member) (
+              (flagship_database_role{role="Primary"} == 1 and ignoring (role) flagship_database_in_sync == 1)
+              and on (cluster, callsign, member)
+              (flagship_database_role{role="Standby"} == 1 and ignoring (role) flagship_database_in_sync == 1)
+            )
+          )
+          unless on (callsign) (
+            flagship_database_durability{durability="Asynchronous"} == 1
+            and on (cluster, callsign, member) member:flagship_role:max{role="Leader"}
+          )
+        for: 5m
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
+        annotations:
+          summary: The database of fleet {{ $labels.callsign }} has no standby that is known to be in sync, so it may not fail over. With Strict durability, commits may hang.
+          runbook: docs/troubleshooting.md#flagshipnostandbyinsync
+      - alert: FlagshipDatabaseDiverged
+        expr: group by (callsign, copy) (min by (cluster, callsign, member, copy) (flagship_database_role{role="Diverged"}) == 1)
+        for: 2m
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
+        annotations:
+          summary: The database on {{ $labels.copy }} in fleet {{ $labels.callsign }} has changes that the primary lacks, so it cannot follow.
+          runbook: docs/troubleshooting.md#flagshipdatabasediverged
       - alert: FlagshipMemberDown
         expr: group by (callsign, peer) (flagship_peer_down unless on (cluster, callsign, member) flagship_members{state="Down"} == 0)
         for: 2m

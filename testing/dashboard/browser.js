@@ -129,6 +129,24 @@ function stories() {
   });
 }
 
+function database() {
+  const clusters = ["east", "west", "north"];
+  /** @param {object} standby */
+  const status = (standby) => ({ name: "db", members: [{ name: "east", role: "Primary", inSync: true }, standby] });
+  /** @type {App} */
+  const app = { namespace: "shop", name: "ledger", clusters, story: "healthy" };
+  return mocked(clusters, [app], async (tab) => {
+    app.database = status({ name: "west", role: "Standby", inSync: true, lagBytes: 1536 });
+    await tab.page.locator("a.open").first().click();
+    await tab.shows(".member h3", "north");
+    await tab.shows(".member dd", "Standby, in sync, lag 1.5 KiB");
+    assert.equal(await tab.page.locator("dt", { hasText: "Database" }).count(), 2, "north has no copy");
+    app.database = status({ name: "west", role: "Diverged", inSync: false });
+    await tab.shows(".member dd .bad", "Diverged, not in sync");
+    await tab.audit("database-fleet");
+  });
+}
+
 function hundredFleets() {
   const clusters = [
     "us-east",
@@ -180,7 +198,7 @@ if (flags.help) {
 const browser = await launch();
 try {
   if (flags.url) await running(flags.url);
-  else await stories().then(hundredFleets);
+  else await stories().then(database).then(hundredFleets);
 } finally {
   await browser.close();
 }

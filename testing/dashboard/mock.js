@@ -9,7 +9,7 @@ import { join } from "node:path";
 /**
  * `clusters` are in the order of rank: the first leads, and the second takes over.
  * @typedef {"healthy" | "failingOver" | "split" | "unfit" | "crashing" | "released"} Story
- * @typedef {{namespace: string, name: string, clusters: string[], story: Story, message?: string}} App
+ * @typedef {{namespace: string, name: string, clusters: string[], story: Story, message?: string, database?: object}} App
  */
 
 const HOME = "kube-vip-multi-cluster-system";
@@ -149,6 +149,7 @@ function multiCluster(app, cluster) {
         failbackDelay: "1s",
         restartGrace: "3s",
       },
+      database: clusters.indexOf(cluster) < 2 ? app.database : undefined,
       history: history(app, cluster),
       ...(leading && { heldTerm: term, leadSince: time(term === 4 ? 0 : 80000), inventory }),
     },

@@ -1,4 +1,4 @@
-# Each alert fires on its real fault and none in planned work, in each cluster's Prometheus and in one that federates them.
+# Alerts fire on their real faults and none in planned work, in each cluster's Prometheus and in one that federates them.
 # The rules wait as long as they do for users, so this takes a quarter of an hour.
 # clusters: newyork sheffield
 # needs: prometheus prometheus-kubernetes yq ip openssl
@@ -6,6 +6,8 @@ source "$ROOT/testing/ecosystem/lib/scenario.sh"
 source "$ROOT/testing/ecosystem/lib/prometheus.sh"
 source "$ROOT/testing/ecosystem/lib/prometheus-faults.sh"
 PATIENCE=480
+# No fault here raises these, so only rules-test.yaml covers them. A copy diverges only in a running database.
+UNIT_TESTED=(Flagship{BadRelease,DatabaseDiverged,PayloadDegraded,RolloutStuck,WitnessFull})
 
 ever_fired() { echo "count_over_time(ALERTS{alertstate=\"firing\", ${1:-}}[${SECONDS}s])"; }
 order() { flagship "${@:2}" -n "$1" --context newyork,sheffield --reason scenario >/dev/null; }
@@ -72,6 +74,7 @@ fleet neglected '.payload.spec.template.spec.schedulingGates = [{name: "never"}]
 redate neglected ca '-9 years' '+60 days'
 redate neglected newyork '-355 days' '+10 days'
 fleet uncertified '.callsign = "another"'
+fleet dataless "$QUORUM"' | .database = {preset: "cloudnative-pg", name: "missing"}'
 # Its container has no command.
 edit sheffield database '{"election": {"guard": true}}'
 stop witness KILL
@@ -112,6 +115,7 @@ fires FlagshipMemberStalled 'callsign="another", reason="NoCertificate"' newyork
 fires FlagshipNoMember 'job="flagship-witness"'
 fires FlagshipNotProtected 'callsign="database", member="newyork"' newyork
 fires FlagshipNotGuarded 'callsign="database", member="sheffield"' sheffield
+fires FlagshipNoStandbyInSync 'callsign="dataless"' newyork
 fires FlagshipPaused 'callsign="neglected"' newyork sheffield
 fires FlagshipHandoverStuck 'callsign="stuck"' newyork
 everywhere has_no "$(ever_fired 'callsign=~"calm|", job!="flagship-witness"')"
@@ -127,11 +131,11 @@ leads newyork -n calm
 has_no global 'ALERTS{alertname="FlagshipTwoLeaders"}'
 has_no newyork "$(ever_fired 'alertname="FlagshipDaemonDown"')"
 
-step "that was every alert, and every query of the dashboard has data"
-diff <(yq -r '.groups[].rules[].alert // empty' rules.yaml | sort) <(sort -u fired)
+step "no alert is unaccounted for, and every query of the dashboard has data, except for a database's lag"
+diff <(yq -r '.groups[].rules[].alert // empty' rules.yaml | sort) <(printf '%s\n' "${UNIT_TESTED[@]}" | sort -u - fired)
 jq -r '(.. | .expr? // empty), (.templating.list[] | select(.type == "query").query | sub("label_values\\((?<series>.*),.*"; .series))' \
   "$ROOT/deploy/observability/dashboard.json" |
-  sed "/flagship_guard_/s/\$callsign/database/g" |
+  sed "/flagship_guard_/s/\$callsign/database/g; /flagship_database_lag_/d; /flagship_database_/s/\$callsign/dataless/g" |
   sed "s/\$callsign/flaky/g; s/\$cluster/sheffield|/g; s/\$__rate_interval/1m/g; s/\$__range/${SECONDS}s/g" | grep . >queries
 for server in sheffield global; do
   rules_work $server

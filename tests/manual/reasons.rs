@@ -51,6 +51,8 @@ const OTHER_WORDS: &[&str] = &[
     "Insufficient",
     "True",
     "Unschedulable",
+    "Failed",
+    "Succeeded",
 ];
 
 #[test]

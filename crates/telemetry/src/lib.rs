@@ -2,6 +2,7 @@
 //! pictures of nodes and counts what others report; it decides nothing and knows neither Kubernetes nor links.
 
 mod conditions;
+mod database;
 mod exposition;
 mod fleets;
 mod http;
@@ -28,6 +29,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 pub use conditions::{Condition, Conditions};
+pub use database::{DatabaseCopyFigures, DatabaseFigures};
 pub use fleets::{Fleets, Running};
 pub use leadership::{Leadership, Overheard};
 pub use member::{MemberRecorder, Outcome, Phase};

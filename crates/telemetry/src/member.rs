@@ -10,6 +10,7 @@ use flagship_node::{Ascent, AscentReason, ElectionEvent, NodeEvent, Phases, Snap
 use flagship_types::{MemberName, Role};
 use prometheus_client::metrics::histogram::Histogram;
 
+use crate::database::DatabaseFigures;
 use crate::metric::{
     APPLY_DURATION, AUTHORITY_EXPIRY, AUTHORITY_LIFETIME, CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME,
     DELETE_DURATION, ELECTIONS, EVENTS_LOST, FAILOVER_DURATION, GUARD_GUARDED_PODS, GUARD_PODS, HANDSHAKES,
@@ -107,6 +108,7 @@ struct Counts {
     payload: u64,
     /// Guarded pods, and all.
     guard: Option<(u64, u64)>,
+    database: Option<DatabaseFigures>,
 }
 
 /// The counts of one running member. Cheap to clone; what is recorded after its guard was dropped is not shown.
@@ -149,6 +151,7 @@ impl MemberRecorder {
             authority: None,
             payload: 0,
             guard: None,
+            database: None,
         };
         Self {
             counts: Arc::new(Mutex::new(counts)),
@@ -187,6 +190,11 @@ impl MemberRecorder {
     /// How many of the payload's pods are guarded, and how many it has; `None`: the guard is not in use.
     pub fn guarded_pods(&self, counts: Option<(u64, u64)>) {
         self.lock().guard = counts;
+    }
+
+    /// The state of the database; `None`: this member manages none.
+    pub fn database(&self, figures: Option<DatabaseFigures>) {
+        self.lock().database = figures;
     }
 
     /// When the certificate in use expires; `None` if there is none.
@@ -309,6 +317,9 @@ impl MemberRecorder {
         if let Some((guarded, all)) = counts.guard {
             page.put(GUARD_PODS, &[callsign, member], all);
             page.put(GUARD_GUARDED_PODS, &[callsign, member], guarded);
+        }
+        if let Some(database) = &counts.database {
+            database.put(page, callsign, member);
         }
         page.put(FAILOVER_DURATION, &[callsign, member], &self.failovers);
         for phase in Phase::ALL {

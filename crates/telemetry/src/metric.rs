@@ -69,6 +69,7 @@ impl Metric {
 }
 
 const MEMBER: &[&str] = &["callsign", "member"];
+const COPY: &[&str] = &["callsign", "member", "copy"];
 const PEER: &[&str] = &["callsign", "member", "peer"];
 
 macro_rules! metrics {
@@ -130,6 +131,10 @@ metrics! {
     PAYLOAD_OBJECTS = "payload_objects" Gauge None, MEMBER, "Number of payload objects known to exist in this member's cluster";
     GUARD_PODS = "guard_pods" Gauge None, MEMBER, "Number of unfinished payload pods in this member's cluster. Absent unless the guard is in use";
     GUARD_GUARDED_PODS = "guard_guarded_pods" Gauge None, MEMBER, "Number of payload pods in this member's cluster that stop themselves when the leader lease runs out. Absent unless the guard is in use";
+    DATABASE_ROLE = "database_role" Gauge None, &["callsign", "member", "copy", "role"], "1 for the role of each copy of the database (Primary, Standby, Empty, Halted, Diverged, Unrelated, Unknown) as seen by this member, 0 for the others. Absent without a database";
+    DATABASE_IN_SYNC = "database_in_sync" Gauge None, COPY, "1 while the copy has every acknowledged commit, according to the configuration that this member has stored; it need not be running. Absent without a database";
+    DATABASE_LAG = "database_lag" Gauge Some("bytes"), COPY, "How much of the primary's log the copy lacks. Reported only by the primary's member, while the copy streams";
+    DATABASE_DURABILITY = "database_durability" Gauge None, &["callsign", "member", "durability"], "1 for the durability that applies while this member leads (Synchronous, Strict, Asynchronous), 0 for the others. Absent without a database";
     RECONCILE_ERRORS = "reconcile_errors" Counter None, MEMBER, "Number of reconcile operations for this member that failed and were retried";
     APPLY_DURATION = "payload_apply_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "Time taken to apply the whole payload, by result: success, failure, or superseded (abandoned, for example because the leader changed)";
     DELETE_DURATION = "payload_delete_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "Time taken to delete the whole payload, including its pods, by result: success, failure, or superseded (abandoned, for example because the leader changed)";

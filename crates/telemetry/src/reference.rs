@@ -12,7 +12,8 @@ pub fn metrics_reference() -> String {
          Served at `/metrics` on `--metrics-bind-address`, as OpenMetrics or, for clients that do not ask for it, as \
          Prometheus text. Every name begins with `flagship_`. The labels `callsign` and `member` identify the \
          fleet and the reporting member; `peer` is another member of that fleet (in a witness's \
-         per-cluster metrics, a cluster), `leader` is a member's name, and `object_namespace` is the \
+         per-cluster metrics, a cluster), `leader` is a member's name, `copy` is the member in whose cluster \
+         a copy of the database runs, and `object_namespace` is the \
          namespace of the MultiCluster. All other labels have a small, fixed set of values. A member's series \
          disappear when its MultiCluster is deleted.\n\n\
          | metric | type | labels | meaning |\n|---|---|---|---|\n",

@@ -8,7 +8,8 @@ use flagship_node::{
     RefusalReason, Snapshot, State,
 };
 use flagship_types::{
-    Callsign, CloseCode, Epoch, FleetConfig, Health, Instant, MemberName, Mode, PeerAddress, Rank, Role, Term,
+    Callsign, CloseCode, Durability, Epoch, FleetConfig, Health, Instant, MemberName, Mode, PeerAddress,
+    Rank, Role, Term,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -17,7 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::fleets::{Running, Source};
 use crate::{
-    Addresses, Condition, FrameFigures, LinkFigures, METRICS, Outcome, Phase, Telemetry, metrics_reference,
+    Addresses, Condition, DatabaseCopyFigures, DatabaseFigures, FrameFigures, LinkFigures, METRICS, Outcome,
+    Phase, Telemetry, metrics_reference,
 };
 
 const READY: Condition<'static> = Condition {
@@ -140,6 +142,21 @@ async fn settle() {
     tokio::time::sleep(Duration::from_millis(50)).await;
 }
 
+/// sheffield has the primary, and newyork is in sync while it streams.
+fn database(lag_bytes: Option<u64>) -> DatabaseFigures {
+    let copy = |member: &str, role: &str, in_sync, lag_bytes| DatabaseCopyFigures {
+        member: member.into(),
+        role: role.into(),
+        in_sync,
+        lag_bytes,
+    };
+    let copies = vec![
+        copy("sheffield", "Primary", true, None),
+        copy("newyork", "Standby", lag_bytes.is_some(), lag_bytes),
+    ];
+    DatabaseFigures { durability: Durability::Synchronous, copies }
+}
+
 async fn busy_member() -> (Telemetry, Fake, Running) {
     let telemetry = Telemetry::new();
     let (fake, guard) = running(&telemetry, Role::Standby);
@@ -179,6 +196,7 @@ async fn busy_member() -> (Telemetry, Fake, Running) {
     recorder.lead_phase(Phase::PayloadCreated, Duration::from_millis(1900));
     recorder.payload_objects(10);
     recorder.guarded_pods(Some((2, 3)));
+    recorder.database(Some(database(Some(4096))));
     recorder.event(&NodeEvent::LinkUp(MemberName::new("sheffield").unwrap()));
     let time = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
     recorder.validity(
@@ -323,6 +341,25 @@ async fn guard_series_exist_only_while_it_is_in_use() {
     assert_eq!(series(), [0, 3]);
     member.recorder().guarded_pods(None);
     assert!(series().is_empty());
+}
+
+#[tokio::test]
+async fn database_series_end_with_the_stream_the_database_or_the_member() {
+    let telemetry = Telemetry::new();
+    let (_fake, member) = running(&telemetry, Role::Leader);
+    let series =
+        || ["database_in_sync", "database_lag_bytes"].map(|metric| values(&telemetry, metric)).concat();
+    let is_shown = || telemetry.metrics().unwrap().contains("flagship_database_");
+    assert!(!is_shown());
+    member.recorder().database(Some(database(Some(512))));
+    assert_eq!(series(), [1, 1, 512]);
+    member.recorder().database(Some(database(None)));
+    assert_eq!(series(), [1, 0]);
+    member.recorder().database(None);
+    assert!(!is_shown());
+    member.recorder().database(Some(database(None)));
+    drop(member);
+    assert!(!is_shown());
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! One fleet as the page gets it. Fields are copied one by one, so a spec never reaches the browser.
 
-use flagship_k8s_api::{LeadPhases, MultiClusterStatus};
+use flagship_k8s_api::{DatabaseMemberStatus, LeadPhases, MultiClusterStatus};
+use flagship_types::DatabaseRole;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -36,6 +37,8 @@ pub(super) struct Detail {
 struct Member {
     rank: i64,
     guard: Option<GuardCount>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<DatabaseCopy>,
     /// Why it leads or does not. `None` if its cluster's data is stale.
     why: Option<Text>,
     /// Whether links and objects are only what its daemon last reported.
@@ -46,6 +49,15 @@ struct Member {
     objects: Vec<Object>,
     workloads: Vec<Workload>,
     workloads_read_at: Option<Timestamp>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct DatabaseCopy {
+    role: String,
+    /// `None` without a current status from the leader: a standby may have missed its removal from the set.
+    in_sync: Option<bool>,
+    lag_bytes: Option<i64>,
 }
 
 #[derive(Serialize)]
@@ -107,7 +119,7 @@ impl Detail {
         let leader = fleet.leader().and_then(|leader| found.iter().find(|one| one.name == leader.one.member));
         let history = entries(&found, &hints, false);
         let explained =
-            fleet.seats.iter().zip(&found).map(|(seat, one)| member(seat, &why(one, leader), &hints));
+            fleet.seats.iter().zip(&found).map(|(seat, one)| member(fleet, seat, &why(one, leader), &hints));
         let failover = &verdict.failover;
         let is_in_outlook =
             |problem: &&String| **problem == failover.verdict || failover.reasons.contains(problem);
@@ -132,7 +144,7 @@ impl Detail {
     }
 }
 
-fn member(seat: &Seat<'_>, why: &str, hints: &Hints) -> Member {
+fn member(fleet: &Fleet<'_>, seat: &Seat<'_>, why: &str, hints: &Hints) -> Member {
     let conditions =
         seat.member.filter(|member| !member.daemon_down).into_iter().flat_map(|one| &one.conditions);
     // Several conditions often carry one message, and the explanation may quote it.
@@ -158,8 +170,9 @@ fn member(seat: &Seat<'_>, why: &str, hints: &Hints) -> Member {
     Member {
         rank: seat.one.object.spec.rank,
         guard: seat.member.and_then(|member| member.guard),
+        database: database_copy(fleet, seat),
         why: seat.member.map(|_| Text::new(why, hints)),
-        stale: seat.live_status().is_none() || seat.member.is_some_and(|member| member.stale.is_some()),
+        stale: is_stale(seat),
         conditions: conditions.collect(),
         certificate_error: seat.certificate().and_then(|certificate| certificate.clone().err()),
         links: links.collect(),
@@ -167,6 +180,36 @@ fn member(seat: &Seat<'_>, why: &str, hints: &Hints) -> Member {
         workloads: inspection.map(|one| one.workloads.clone()).unwrap_or_default(),
         workloads_read_at: inspection.map(|one| one.at),
     }
+}
+
+fn is_stale(seat: &Seat<'_>) -> bool {
+    seat.live_status().is_none() || seat.member.is_some_and(|member| member.stale.is_some())
+}
+
+/// The leader's account comes first, because it decides who is in sync and measures the lag.
+fn database_copy(fleet: &Fleet<'_>, seat: &Seat<'_>) -> Option<DatabaseCopy> {
+    let according_to =
+        |source: &Seat<'_>| copies(source)?.iter().find(|copy| copy.name == seat.one.member).cloned();
+    let leader = fleet.leader();
+    if let Some(copy) = leader.as_ref().and_then(according_to) {
+        return Some(DatabaseCopy {
+            role: copy.role,
+            in_sync: Some(copy.in_sync),
+            lag_bytes: copy.lag_bytes,
+        });
+    }
+    seat.status()?.database.is_some().then(|| DatabaseCopy {
+        role: according_to(seat).map_or_else(|| DatabaseRole::Unknown.as_str().into(), |copy| copy.role),
+        // A leader that has read its database lists every copy that is in sync.
+        in_sync: leader.as_ref().and_then(copies).map(|_| false),
+        lag_bytes: None,
+    })
+}
+
+/// The copies of the database in a member's status, if that is current and has any.
+fn copies<'a>(seat: &Seat<'a>) -> Option<&'a [DatabaseMemberStatus]> {
+    let copies = seat.status()?.database.as_ref()?.members.as_slice();
+    (!is_stale(seat) && !copies.is_empty()).then_some(copies)
 }
 
 fn objects(status: &MultiClusterStatus) -> Vec<Object> {

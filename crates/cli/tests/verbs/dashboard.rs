@@ -203,6 +203,34 @@ async fn only_reads_from_its_own_origin_are_answered() {
 }
 
 #[tokio::test]
+async fn a_database_is_shown_as_the_leader_sees_it() {
+    let bench = Bench::new().await;
+    let copy = |role: &str, in_sync: Option<bool>, lag: Option<u64>| json!({"role": role, "inSync": in_sync, "lagBytes": lag});
+    let test = async {
+        let state = bench.until("/fleets/0/state", "healthy").await;
+        assert_eq!(state["detail"]["members"][1].as_object().unwrap().get("database"), None);
+
+        // sheffield has missed its removal from the set.
+        let primary = json!({"name": "newyork", "role": "Primary", "inSync": true});
+        let outdated = json!({"name": "sheffield", "role": "Standby", "inSync": true});
+        set(&bench.sheffield, "database", json!({"name": "db", "members": [outdated, primary]}));
+        set(&bench.newyork, "database", json!({"name": "db", "members": [primary]}));
+        let standby = "/detail/members/1/database";
+        bench.until(standby, copy("Standby", Some(false), None)).await;
+
+        let behind = json!({"name": "sheffield", "role": "Standby", "inSync": false, "lagBytes": 4096});
+        set(&bench.newyork, "database", json!({"name": "db", "members": [primary, behind]}));
+        let state = bench.until(standby, copy("Standby", Some(false), Some(4096))).await;
+        assert_eq!(state["detail"]["members"][0]["database"], copy("Primary", Some(true), None));
+
+        bench.newyork.lock().unwrap().daemon_is_down = true;
+        let state = bench.until(standby, copy("Standby", None, None)).await;
+        assert_eq!(state["detail"]["members"][0]["database"], copy("Unknown", None, None));
+    };
+    bench.during(&[], test).await;
+}
+
+#[tokio::test]
 async fn each_state_of_a_fleet_is_named() {
     let bench = Bench::new().await;
     let (newyork, sheffield) = (&bench.newyork, &bench.sheffield);

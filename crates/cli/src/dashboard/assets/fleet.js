@@ -6,6 +6,7 @@ import { events, timeline } from "./timeline.js";
 import {
   activity,
   badge,
+  databaseCopy,
   days,
   icon,
   linkTone,
@@ -106,6 +107,7 @@ function member(seat, row) {
         seat.context !== seat.member && fact("Context", seat.context),
         fact("Rank", String(seat.rank)),
         seat.guard && fact("Guarded pods", `${seat.guard.guardedPods} of ${seat.guard.pods}`),
+        seat.database && fact("Database", databaseCopy(seat.database)),
         fact("Revision", revision(seat) ?? "unknown"),
         fact("Certificate", seat.certificate ? days(seat.certificate) : "unknown"),
       ),

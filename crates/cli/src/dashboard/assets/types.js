@@ -21,9 +21,10 @@
  *   problem: string | null, pods: Pod[], morePods: number, podsError: string | null}} Workload
  * @typedef {{kind: string, namespace: string, name: string, state: string}} PayloadObject
  * @typedef {{to: string, state: string, since: string | null, address: string | null}} Link
+ * @typedef {{role: string, inSync: boolean | null, lagBytes: number | null}} DatabaseCopy
  * @typedef {{rank: number, guard: {pods: number, guardedPods: number} | null, why: Message | null, stale: boolean,
  *   conditions: {name: string, reason: string, message: Message}[], certificateError: string | null, links: Link[],
- *   objects: PayloadObject[], workloads: Workload[], workloadsReadAt: string | null}} Member
+ *   objects: PayloadObject[], workloads: Workload[], workloadsReadAt: string | null, database?: DatabaseCopy}} Member
  * @typedef {{detectedMs?: number, predecessorStoppedMs?: number, electedMs?: number, payloadCreatedMs?: number,
  *   payloadReadyMs?: number}} Phases
  * @typedef {{member: string, term: number, time: string, reason: string | null, phases: Phases, current: boolean}} Lead

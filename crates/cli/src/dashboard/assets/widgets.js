@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 
 /** @import {Child} from "./dom.js" */
-/** @import {Activity, Cell, Certificate, Failover, Message, State, Tone} from "./types.js" */
+/** @import {Activity, Cell, Certificate, DatabaseCopy, Failover, Message, State, Tone} from "./types.js" */
 
 const CIRCLE = "M8 1.75a6.25 6.25 0 1 0 0 12.5a6.25 6.25 0 1 0 0-12.5";
 const ICONS = {
@@ -155,4 +155,20 @@ export function days({ expires, warnings }) {
 export function readiness({ possible, successor }) {
   if (possible === null) return mark("unknown", "Unknown");
   return possible ? mark("good", "Yes", h("span", { class: "muted" }, `, to ${successor}`)) : mark("warn", "No");
+}
+
+/** @param {number} count */
+function bytes(count) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const step = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, count)) / 10));
+  return `${Number((count / 1024 ** step).toFixed(1))} ${units[step]}`;
+}
+
+/** @param {DatabaseCopy} copy */
+export function databaseCopy({ role, inSync, lagBytes }) {
+  const sync = inSync === null ? "sync state unknown" : inSync ? "in sync" : "not in sync";
+  // Said of a primary, "in sync" would suggest that it has a standby.
+  const state = role === "Primary" && inSync ? role : `${role}, ${sync}`;
+  const text = lagBytes === null ? state : `${state}, lag ${bytes(lagBytes)}`;
+  return role === "Diverged" || role === "Unrelated" ? mark("bad", text) : text;
 }
