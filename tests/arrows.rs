@@ -21,10 +21,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("flagship-k8s-api", &[]),
     ("flagship-k8s-client", &[]),
     ("flagship-payload", &["flagship-k8s-api", "flagship-k8s-client"]),
-    ("flagship-controller", &["flagship-payload", "flagship-k8s-api", "flagship-node", "flagship-guard"]),
+    (
+        "flagship-controller",
+        &["flagship-database", "flagship-payload", "flagship-k8s-api", "flagship-node", "flagship-guard"],
+    ),
     ("flagship-witness", &["flagship-node"]),
     ("flagship-telemetry", &["flagship-node"]),
-    ("flagship-cli", &["flagship-k8s-api", "flagship-k8s-client", "flagship-payload", "flagship-pki"]),
+    (
+        "flagship-cli",
+        &["flagship-database", "flagship-k8s-api", "flagship-k8s-client", "flagship-payload", "flagship-pki"],
+    ),
     ("clusters", &[]),
     (
         "sim",

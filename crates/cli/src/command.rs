@@ -8,8 +8,8 @@ use crate::dashboard::DashboardArgs;
 use crate::hints::Hints;
 use crate::install::args::{InstallArgs, MigrateArgs, UninstallArgs};
 use crate::operator::args::{
-    DrainArgs, DrainedCluster, DrillArgs, ExplainArgs, ForceLeadArgs, HistoryArgs, PauseArgs, ResumeArgs,
-    SwitchoverArgs,
+    DatabaseCommand, DrainArgs, DrainedCluster, DrillArgs, ExplainArgs, ForceLeadArgs, HistoryArgs,
+    PauseArgs, ResumeArgs, SwitchoverArgs,
 };
 use crate::payload::args::PayloadCommand;
 use crate::pki::args::PkiCommand;
@@ -89,6 +89,9 @@ impl Command {
             Self::Fleet(FleetCommand::Admit(args) | FleetCommand::Forget(args)) => {
                 Hints::new(&args.selected())
             }
+            Self::Fleet(FleetCommand::Database(
+                DatabaseCommand::Rewind(args) | DatabaseCommand::Rebuild(args),
+            )) => args.fleet.hints(),
             Self::Fleet(FleetCommand::Unprotect(args)) => args.choice.hints(),
             Self::Payload(PayloadCommand::Apply(args)) => args.fleet.hints(),
             _ => Hints::new(&ClusterArgs::default()),
@@ -120,6 +123,8 @@ pub enum FleetCommand {
     Unprotect(Box<UnprotectArgs>),
     /// `flagship dashboard`.
     Dashboard(DashboardArgs),
+    /// `flagship database`.
+    Database(DatabaseCommand),
 }
 
 // How a `FleetCommand` is typed.
@@ -141,6 +146,9 @@ enum Syntax {
     Drain(DrainArgs),
     /// Let the members in a drained cluster become leaders again
     Undrain(DrainedCluster),
+    /// Repair a copy of a database that cannot follow the primary
+    #[command(subcommand)]
+    Database(DatabaseCommand),
     /// Serve a live, read-only web page of all applications and clusters on localhost
     Dashboard(DashboardArgs),
 }
@@ -169,6 +177,7 @@ impl FromArgMatches for FleetCommand {
             Syntax::Unprotect(args) => Self::Unprotect(args),
             Syntax::Drain(args) => Self::Drain(args),
             Syntax::Undrain(args) => Self::Undrain(args),
+            Syntax::Database(command) => Self::Database(command),
             Syntax::Dashboard(args) => Self::Dashboard(args),
         })
     }

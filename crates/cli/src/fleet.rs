@@ -48,6 +48,7 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
         FleetCommand::Drain(args) => return Box::pin(crate::operator::drain::run(args)).await,
         FleetCommand::Undrain(args) => return Box::pin(crate::operator::drain::undrain::run(args)).await,
         FleetCommand::Dashboard(args) => return Box::pin(crate::dashboard::run(args)).await,
+        FleetCommand::Database(command) => return Box::pin(crate::operator::repair::run(command)).await,
         FleetCommand::Repository(command) => return crate::repository::run(command),
     };
     let (targets, unreachable) = gather(args).await;

@@ -6,8 +6,8 @@
 use crate::args::ClusterArgs;
 
 /// Verbs that are about one fleet, and those that are about all that they find.
-const FLEET_VERBS: [&str; 8] =
-    ["explain", "history", "switchover", "drill", "pause", "resume", "fleet", "apply"];
+const FLEET_VERBS: [&str; 9] =
+    ["explain", "history", "switchover", "drill", "pause", "resume", "fleet", "apply", "database"];
 const CLUSTER_VERBS: [&str; 5] = ["status", "check", "migrate", "drain", "undrain"];
 /// Programs whose name begins a command.
 const PROGRAMS: [&str; 4] = ["flagship ", "kubectl ", "helm ", "nc "];

@@ -12,6 +12,7 @@ mod cluster_flags;
 mod command;
 mod connect;
 mod dashboard;
+mod database;
 mod exit;
 mod fleet;
 mod guard;

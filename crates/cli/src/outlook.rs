@@ -1,6 +1,6 @@
 //! Whether a failover would succeed right now: the one verdict of `explain` and `check`.
 
-use flagship_k8s_api::{ConditionType, MultiClusterSpec, MultiClusterStatus, conditions};
+use flagship_k8s_api::{ConditionType, Durability, MultiClusterSpec, MultiClusterStatus, conditions};
 use flagship_types::quorum::majority;
 
 use crate::guard;
@@ -80,6 +80,23 @@ pub(crate) fn outlook<'a>(
             && word.members.iter().any(|row| row.name == name && row.state == "Alive")
     };
     fit.extend(unfit.extract_if(.., |one| is_reserve(&one.name)).map(|one| one.name));
+    // The leader calls a member fit if a planned move would work, which needs less than a failover.
+    if let Some(database) = &fleet.database {
+        let is_in_sync = |name: &String| name != leader && database.is_in_sync(name) == Some(true);
+        fit.retain(is_in_sync);
+        if !database.members.iter().any(|copy| is_in_sync(&copy.member)) {
+            let verdict = format!(
+                "if {leader} failed now, no member would take over: no other copy of the database is in sync"
+            );
+            let remedy = match database.durability {
+                Durability::Asynchronous => {
+                    "with Asynchronous durability, a failover needs force-lead: docs/databases.md"
+                }
+                _ => "see the state of each copy: flagship status",
+            };
+            return Outlook { unfit, ..bleak(verdict, remedy) };
+        }
+    }
     if !fit.is_empty()
         && !guard::protects(word)
         && fleet

@@ -162,29 +162,9 @@ impl WriterArgs {
         &self,
         place: &str,
         what: &str,
-        mut poll: impl AsyncFnMut() -> Polled<T>,
+        poll: impl AsyncFnMut() -> Polled<T>,
     ) -> Result<T, Stop> {
-        let start = Instant::now();
-        let (mut reported, mut reported_at) = (None, start);
-        loop {
-            let (missing, exit) = match poll().await {
-                Ok(Ok(value)) => return Ok(value),
-                Ok(Err(missing)) => (missing, Exit::Failure),
-                Err(stop) if stop.exit == Exit::Unreachable => (stop.message, stop.exit),
-                Err(stop) => return Err(stop),
-            };
-            if start.elapsed() >= self.timeout {
-                let waited = flagship_types::format_duration(self.timeout);
-                let cause =
-                    printable(&format!("{place}: timed out after {waited} waiting for {what}: {missing}"));
-                return Err(Stop::new(exit, format!("{cause}\nRun the same command again to continue.")));
-            }
-            if reported_at.elapsed() >= REPORT_EVERY && reported.as_ref() != Some(&missing) {
-                say(&format!("{place}: waiting for {what}: {missing}"))?;
-                (reported, reported_at) = (Some(missing), Instant::now());
-            }
-            tokio::time::sleep(POLL).await;
-        }
+        poll_for(self.timeout, place, what, "Run the same command again to continue.", poll).await
     }
 
     /// As [`Self::poll`], for the effect of a change, which a dry run does not have.
@@ -229,6 +209,37 @@ impl WriterArgs {
             self.changed(cluster, &format!("wrote {}{note}", file.display()))?;
         }
         Ok(())
+    }
+}
+
+/// As [`WriterArgs::poll`]. `remedy` follows the message of a timeout.
+pub(crate) async fn poll_for<T>(
+    timeout: Duration,
+    place: &str,
+    what: &str,
+    remedy: &str,
+    mut poll: impl AsyncFnMut() -> Polled<T>,
+) -> Result<T, Stop> {
+    let start = Instant::now();
+    let (mut reported, mut reported_at) = (None, start);
+    loop {
+        let (missing, exit) = match poll().await {
+            Ok(Ok(value)) => return Ok(value),
+            Ok(Err(missing)) => (missing, Exit::Failure),
+            Err(stop) if stop.exit == Exit::Unreachable => (stop.message, stop.exit),
+            Err(stop) => return Err(stop),
+        };
+        if start.elapsed() >= timeout {
+            let waited = flagship_types::format_duration(timeout);
+            let cause =
+                printable(&format!("{place}: timed out after {waited} waiting for {what}: {missing}"));
+            return Err(Stop::new(exit, format!("{cause}\n{remedy}")));
+        }
+        if reported_at.elapsed() >= REPORT_EVERY && reported.as_ref() != Some(&missing) {
+            say(&format!("{place}: waiting for {what}: {missing}"))?;
+            (reported, reported_at) = (Some(missing), Instant::now());
+        }
+        tokio::time::sleep(POLL).await;
     }
 }
 
@@ -301,7 +312,7 @@ pub(crate) async fn list(
 }
 
 /// Sends a request that is safe to repeat. `None`: the answer had one of the `expected` status codes.
-async fn request<T, F: Future<Output = kube::Result<T>>>(
+pub(crate) async fn request<T, F: Future<Output = kube::Result<T>>>(
     cluster: &Cluster,
     what: &str,
     expected: &[u16],

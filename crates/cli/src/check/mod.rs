@@ -4,6 +4,7 @@ mod cache;
 pub(crate) mod certificates;
 mod clocks;
 mod daemon;
+mod database;
 mod failover;
 mod guard;
 mod links;
@@ -92,6 +93,7 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     findings.extend(by_fleet(&objects, &hints, |fleet| fleet.iter().filter_map(tracking::check).collect()));
     findings.extend(by_fleet(&objects, &hints, voters::check));
     findings.extend(by_fleet(&objects, &hints, guard::check));
+    findings.extend(by_fleet(&objects, &hints, database::agreement));
     // First, as it measures a round trip.
     findings.extend(measure_clocks(&reachable).await);
     let rights = reachable.iter().map(|cluster| {
@@ -99,12 +101,13 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
         async move { rights::check(cluster, &own, &args.service_account).await }
     });
     // Concurrently, so the wait for unreachable addresses adds no time.
-    let (links, rights, preflights) = tokio::join!(
+    let (links, rights, preflights, databases) = tokio::join!(
         Box::pin(certificates_and_links(args, &reachable, &objects)),
         join_all(rights),
         Box::pin(preflight::check(&reachable, &objects, &args.service_account)),
+        Box::pin(database::check(&reachable, &objects)),
     );
-    findings.extend(links.into_iter().chain(rights.into_iter().flatten()).chain(preflights));
+    findings.extend(links.into_iter().chain(rights.into_iter().flatten()).chain(preflights).chain(databases));
     findings.extend(failover::check(&objects, &hints));
     findings.into_iter().map(|finding| finding.completed(&hints)).collect()
 }

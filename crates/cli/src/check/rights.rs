@@ -94,6 +94,7 @@ pub(crate) async fn check(cluster: &Cluster, objects: &[&Located], account: &str
     }));
     questions.extend(impersonation(&here));
     questions.extend(guard(&here));
+    questions.extend(database(cluster, &here).await);
     let (gates, unknown) = gates(cluster, objects).await;
     questions.extend(gates);
     findings.extend(unknown);
@@ -211,6 +212,36 @@ fn guard(objects: &[&Located]) -> Vec<Question> {
         ..Question::default()
     };
     places.into_iter().map(question).collect()
+}
+
+/// What changing a database's role, probing it, halting it and founding it need.
+async fn database(cluster: &Cluster, objects: &[&Located]) -> Vec<Question> {
+    let mut questions = Vec::new();
+    for one in objects {
+        // A preset that cannot be loaded has a finding of its own.
+        let Some(Ok(database)) = super::database::open(cluster, one, &[]).await else { continue };
+        let mut need = |group: &str, resource: &str, subresource, verbs: &'static [&'static str]| {
+            let (group, resource, namespace) = (group.into(), resource.into(), one.namespace.clone());
+            questions.push(Question {
+                group,
+                resource,
+                subresource,
+                namespace,
+                verbs,
+                account: payload_account(one),
+            });
+        };
+        need(&database.name.kind.group, &database.name.kind.plural, None, &["get", "patch"]);
+        need("", "pods", Some("proxy"), &["get"]);
+        need("", "pods", None, &["list", "delete"]);
+        if database.site.waiting_jobs().is_some() {
+            need("batch", "jobs", None, &["list", "delete"]);
+        }
+        if one.object.spec.database.as_ref().is_some_and(|spec| spec.preset_config_map.is_some()) {
+            need("", "configmaps", None, &["get"]);
+        }
+    }
+    questions
 }
 
 /// One manifest of every kind, namespace and account in the payloads.

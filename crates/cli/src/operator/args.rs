@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use flagship_types::{Callsign, MemberName};
 
 use crate::args::{CheckOutput, ClusterArgs, Output, reason};
@@ -181,6 +181,34 @@ pub struct ForceLeadArgs {
     pub reason: String,
     /// How long to wait for the member to become the leader
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = flagship_types::parse_duration)]
+    pub timeout: Duration,
+    /// Which fleet.
+    #[command(flatten)]
+    pub fleet: FleetChoice,
+}
+
+/// `flagship database`.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum DatabaseCommand {
+    /// Discard the changes in a member's copy that the primary lacks, so that it can follow again; needs kubectl
+    Rewind(RepairArgs),
+    /// Delete a member's copy with its volumes, and copy the data from the primary again
+    Rebuild(RepairArgs),
+}
+
+/// `flagship database rewind` and `rebuild`.
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct RepairArgs {
+    /// Member whose copy to repair. Its cluster and the leader's must be in --context
+    #[arg(value_name = "MEMBER")]
+    pub member: MemberName,
+    /// Confirm that data is discarded. Without it, the command only checks whether the repair is allowed
+    #[arg(long)]
+    pub yes: bool,
+    /// How long to wait for each step: the halt, the deletion, and the copy catching up
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,
     /// Which fleet.
     #[command(flatten)]

@@ -19,6 +19,19 @@ pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
     for (context, reason) in &scene.unreachable {
         scene.say(&format!("{context}: UNREACHABLE: {reason}"))?;
     }
+    if let Some(database) = &scene.view.database {
+        let leader = scene.view.leaders.first().map(|leader| &leader.member).or(scene.view.followed.as_ref());
+        for member in
+            database.members.iter().map(|copy| &copy.member).filter(|member| Some(*member) != leader)
+        {
+            let forced = if database.is_in_sync(member) == Some(true) { "" } else { "forced " };
+            scene.say(&format!(
+                "Database {}: a {forced}failover to {member} now {}",
+                database.name,
+                database.loss(member)
+            ))?;
+        }
+    }
     for caveat in scene.view.caveats() {
         scene.say(&format!("warning: {caveat}"))?;
     }
@@ -86,6 +99,8 @@ pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
     let guarded =
         conditions::get(&status.conditions, which).filter(|one| status.leading || one.status != "True");
     because.extend(guarded.map(|guarded| guarded.message.clone()));
+    let database = conditions::get(&status.conditions, ConditionType::DatabaseInSync);
+    because.extend(database.filter(|one| one.status != "True").map(|one| one.message.clone()));
     if one.spec.candidate == Some(false) {
         because.push("it cannot lead because spec.candidate is false".into());
     }

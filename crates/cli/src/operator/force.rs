@@ -99,7 +99,8 @@ fn warnings(stopped: &[MemberName], target: &Found, scene: &Scene) -> Vec<String
         .configuration
         .as_ref()
         .map_or_else(|| target.spec.election.mode == Some(Mode::Quorum), |config| config.mode == "Quorum");
-    if quorum {
+    // A leader keeps its term and its voters.
+    if quorum && !leads(&target.status) {
         warnings.push(format!(
             "!! Forcing a leader bypasses Quorum mode's guarantee that the payload never runs twice. {} \
              will lead with only its own vote; the other voters are added back one at a time as they \
@@ -108,7 +109,27 @@ fn warnings(stopped: &[MemberName], target: &Found, scene: &Scene) -> Vec<String
             target.name
         ));
     }
+    if let Some(database) = &scene.view.database {
+        let mark = if database.is_in_sync(&target.name) == Some(true) { "" } else { "!! " };
+        warnings.push(format!(
+            "{mark}Database {}: forcing this leader {}",
+            database.name,
+            database.loss(&target.name)
+        ));
+    }
     warnings
+}
+
+fn leads(status: &MultiClusterStatus) -> bool {
+    status.role.as_deref() == Some("Leader")
+}
+
+/// A leader accepts the order only to make its copy of the database the primary, so its role shows nothing (E154).
+fn is_forced(target: &Found, now: &MultiClusterStatus) -> bool {
+    let set = |status: &MultiClusterStatus| status.configuration.as_ref()?.in_sync.clone();
+    let is_chosen = set(now) != set(&target.status)
+        && set(now).is_some_and(|set| set.primary.member == target.name && set.successor.is_none());
+    leads(now) && (is_chosen || !leads(&target.status) || now.database.is_none())
 }
 
 async fn wait(scene: &Scene, target: &Found, timeout: Duration) -> Result<Exit, Stop> {
@@ -116,10 +137,15 @@ async fn wait(scene: &Scene, target: &Found, timeout: Duration) -> Result<Exit, 
     let mut last: BTreeMap<&str, String> = BTreeMap::new();
     loop {
         match target.read().await {
-            Ok(status) if status.role.as_deref() == Some("Leader") => {
+            Ok(status) if is_forced(target, &status) => {
+                let database = if status.database.is_some() {
+                    "; its payload starts once its database is promoted"
+                } else {
+                    ""
+                };
                 let term = status.held_term.unwrap_or_default();
                 scene.say(&format!(
-                    "{} is the leader in election term {term}. See: flagship status",
+                    "{} is the leader in election term {term}{database}. See: flagship status",
                     target.name
                 ))?;
                 return Ok(Exit::Success);
@@ -128,9 +154,10 @@ async fn wait(scene: &Scene, target: &Found, timeout: Duration) -> Result<Exit, 
             Err(error) => last.insert("error", error.to_string()),
         };
         if Instant::now() >= until {
+            let goal = if leads(&target.status) { "primary" } else { "leader" };
             let said: Vec<_> = last.iter().map(|(what, said)| format!("last {what}: {said}")).collect();
             return Err(Stop::failure(format!(
-                "timed out waiting for {} to become the leader after {} ({}). Watch it: flagship status -w",
+                "timed out waiting for {} to become the {goal} after {} ({}). Watch it: flagship status -w",
                 target.name,
                 format_duration(timeout),
                 said.join(", ")

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use flagship_k8s_api::{
-    ConditionType, HistoryEntry, MultiClusterStatus, OperatorOrder, OrderAnswer, OrderKind, conditions,
+    ConditionType, Durability, HistoryEntry, MultiClusterStatus, OperatorOrder, OrderAnswer, OrderKind,
+    conditions,
 };
 use flagship_types::{MemberName, format_duration};
 
@@ -274,9 +275,14 @@ fn finish(target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Sto
     if let Some(lead) = lead_of(status) {
         print(&format!("{}\n", lead.message))?;
     }
+    let failover = match status.database.as_ref().map(|database| database.durability) {
+        None => "Failover still works",
+        Some(Durability::Asynchronous) => "The database is Asynchronous, so a failover needs force-lead",
+        Some(_) => "Failover works once the other copy of the database is in sync again",
+    };
     print(&format!(
         "{target} stays the leader even if a higher-ranked member is healthy: a switchover turns off \
-         automatic failback. Failover still works\n"
+         automatic failback. {failover}\n"
     ))?;
     Ok(Exit::Success)
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::args::InputArgs;
 use super::beside::beside;
-use super::validate::multicluster;
+use super::validate::{database, multicluster};
 use crate::exit::{Exit, Stop};
 
 /// Everything that was given.
@@ -157,7 +157,11 @@ fn payload(cluster: &Manifest, others: &[Manifest], usual: &str) -> Payload {
     }
     let guard = settings.as_ref().is_some_and(|settings| settings.guard);
     let apply = settings.map(|settings| (settings.apply, settings.destination));
-    Payload { owner, place: Some(cluster.place.clone()), parts, wrong, apply, guard }
+    let mut payload = Payload { owner, place: Some(cluster.place.clone()), parts, wrong, apply, guard };
+    let namespace = &payload.owner.namespace;
+    let neighbors = others.iter().filter(|other| other.namespace.as_deref().unwrap_or(usual) == namespace);
+    payload.wrong.extend(database::check(cluster, namespace, &payload.texts(), neighbors));
+    payload
 }
 
 /// What the daemon reads in the object, and what it cannot use. If that is not about the payload, that is read all the same.

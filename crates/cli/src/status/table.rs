@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
-use super::view::{ConditionView, FleetView, HistoryView, LedLastView, MemberView, StatusView};
+use super::view::{ConditionView, DatabaseView, FleetView, HistoryView, LedLastView, MemberView, StatusView};
 use crate::args::ClusterArgs;
 use crate::liveness::age;
 use crate::style::{Cell, INDENT, Style, Tone, beside, counted, printable, table, wrap};
@@ -72,12 +72,30 @@ fn block(fleet: &FleetView, now: Timestamp, wide: bool, style: Style) -> String 
             out.push_str(&format!("{count} in {}\n", printable(&member.member)));
         }
     }
+    out.extend(fleet.database.as_ref().map(|view| database(view, style)));
     let mut said = BTreeSet::new();
     for member in fleet.members.iter().filter(|member| !member.daemon_down) {
         conditions(&mut out, member, &mut said, style);
     }
     lately(&mut out, fleet, &mut said, now, style);
     out
+}
+
+fn database(view: &DatabaseView, style: Style) -> String {
+    let rows = view.members.iter().map(|copy| {
+        let in_sync = match copy.in_sync {
+            Some(true) => Cell::new(Tone::Good, "yes"),
+            Some(false) => Cell::new(Tone::Warning, "no"),
+            None => Cell::new(Tone::Warning, "unknown"),
+        };
+        let lag = copy.lag_bytes.map_or_else(|| "-".into(), |bytes| format!("{bytes} B"));
+        vec![" ".into(), copy.member.clone().into(), copy.role.clone().into(), in_sync, lag.into()]
+    });
+    let title =
+        format!("Database {} ({:?}), as reported by {}", view.name, view.durability, view.reported_by);
+    printable(&title)
+        + "\n"
+        + &table(style, &["", "MEMBER", "ROLE", "IN SYNC", "LAG"], &rows.collect::<Vec<_>>(), &[])
 }
 
 /// What is wrong with a member. Several conditions often say one thing: it is printed once, under all their names.

@@ -1,6 +1,7 @@
 //! What `flagship status` shows, as a shape.
 
 mod compose;
+mod database;
 mod payload;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use crate::liveness::Renewal;
 use crate::workloads::Workloads;
 
 use compose::MILD;
+pub(crate) use database::DatabaseView;
 
 /// What a cluster answered.
 pub(crate) struct Answer {
@@ -92,6 +94,9 @@ pub(crate) struct FleetView {
     pub(crate) alarms: Vec<String>,
     /// The members.
     pub(crate) members: Vec<MemberView>,
+    /// Absent without a database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) database: Option<DatabaseView>,
     /// What happened lately, oldest first.
     pub(crate) history: Vec<HistoryView>,
 }

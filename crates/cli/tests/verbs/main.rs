@@ -3,6 +3,7 @@
 mod commands;
 mod contexts;
 mod dashboard;
+mod database;
 mod drain;
 mod drill;
 mod estate;
@@ -12,6 +13,7 @@ mod many_fleets;
 mod operator;
 mod payload;
 mod reference;
+mod repair;
 mod repository;
 mod selection;
 mod support;

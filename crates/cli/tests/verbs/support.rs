@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use axum::Json;
 use axum::extract::{Path as UrlPath, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, patch, post};
 use clap::Parser as _;
@@ -52,7 +52,7 @@ pub struct Api {
     pub objects: Vec<Value>,
     /// Objects of other kinds, by path.
     pub others: BTreeMap<&'static str, Value>,
-    /// Resources that the daemon may not touch.
+    /// Resources that the daemon may not touch, and paths that the user may not.
     pub forbidden: Vec<&'static str>,
     pub patches: Vec<(String, Value)>,
     /// How often the objects were listed.
@@ -61,10 +61,14 @@ pub struct Api {
     pub reads: usize,
     /// What a daemon does with an annotation: the object, the annotation's key, and its value as JSON.
     pub daemon: Option<Daemon>,
+    pub on_write: Option<OnWrite>,
 }
 
 /// A made-up daemon.
 pub type Daemon = fn(&mut Value, &str, &Value);
+
+/// Reacts to a write of another kind, given as `METHOD URI` and a body. Returns the status code.
+pub type OnWrite = Arc<dyn Fn(&mut Api, &str, &Value) -> u16 + Send + Sync>;
 
 pub type Shared = Arc<Mutex<Api>>;
 
@@ -92,8 +96,24 @@ fn status(code: u16, reason: &str, message: &str) -> Response {
     (StatusCode::from_u16(code).unwrap(), Json(body)).into_response()
 }
 
-async fn other(State(api): State<Shared>, uri: Uri) -> Response {
-    let found = api.lock().unwrap().others.get(uri.path()).cloned();
+async fn other(State(api): State<Shared>, method: Method, uri: Uri, body: String) -> Response {
+    let mut api = api.lock().unwrap();
+    if api.forbidden.contains(&uri.path()) {
+        return status(403, "Forbidden", "forbidden");
+    }
+    if method != Method::GET
+        && let Some(on_write) = api.on_write.clone()
+    {
+        let (request, body) = (format!("{method} {uri}"), serde_json::from_str(&body).unwrap());
+        let code = on_write(&mut api, &request, &body);
+        api.patches.push((request, body));
+        return if code < 300 {
+            Json(json!({"metadata": {}})).into_response()
+        } else {
+            status(code, "Refused", "refused")
+        };
+    }
+    let found = api.others.get(uri.path()).cloned();
     found.map_or_else(|| status(404, "NotFound", "nothing here"), |object| Json(object).into_response())
 }
 

@@ -40,6 +40,7 @@ pub(crate) async fn run(args: &DrainArgs) -> Result<Exit, Stop> {
         counted(residents.len(), "member"),
         counted(leads, "fleet")
     ))?;
+    residents.iter().try_for_each(|(scene, member)| note_database(scene, member))?;
     // A closed terminal must not end a drain between two fleets.
     regardless(async {
         if args.dry_run {
@@ -63,6 +64,19 @@ pub(crate) async fn run(args: &DrainArgs) -> Result<Exit, Stop> {
         ),
     };
     tally.finish(&survey, &done, &failed)
+}
+
+/// A drained cluster is usually shut down next, which a database notices.
+fn note_database(scene: &Scene, member: &Found) -> Result<(), Stop> {
+    let Some(database) = &member.spec.database else { return Ok(()) };
+    let effect = match database.durability {
+        Some(flagship_k8s_api::Durability::Strict) => "commits hang",
+        _ => "new commits exist in only one cluster",
+    };
+    scene.say(&format!(
+        "{}: {} keeps its copy of the database. While that is down, {effect}",
+        scene.view.callsign, member.name
+    ))
 }
 
 /// The cluster, or the part of it that `--fleet` or `-n` selects.

@@ -2,6 +2,7 @@
 //! by their OpenAPI schemas.
 
 pub(super) mod builtin;
+pub(super) mod database;
 mod metadata;
 pub(super) mod multicluster;
 mod schema;

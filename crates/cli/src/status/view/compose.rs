@@ -10,8 +10,8 @@ use flagship_types::Role;
 use jiff::Timestamp;
 
 use super::{
-    Answer, ConditionView, FleetView, HistoryView, LeaderView, LedLastView, MemberView, PauseView,
-    PayloadView, SeenView, StatusView, UnreachableView,
+    Answer, ConditionView, DatabaseView, FleetView, HistoryView, LeaderView, LedLastView, MemberView,
+    PauseView, PayloadView, SeenView, StatusView, UnreachableView,
 };
 use crate::advice;
 use crate::cluster::{is_refused_copy, member_name};
@@ -126,6 +126,9 @@ fn fleet(callsign: String, mut found: Vec<Found<'_>>, all_answered: bool, now: T
     if let Some(pause) = &pause {
         alarms.insert(0, paused(pause, now));
     }
+    let statuses: Vec<_> =
+        found.iter().filter_map(|one| Some((one.name.as_str(), one.object.status.as_ref()?))).collect();
+    let is_current = |name: &str| found.iter().any(|one| one.name == name && one.silence.is_none());
     let view = FleetView {
         callsign,
         leaders,
@@ -137,10 +140,9 @@ fn fleet(callsign: String, mut found: Vec<Found<'_>>, all_answered: bool, now: T
         mode: configuration(found).map(|config| config.mode.clone()),
         alarms,
         members,
+        database: DatabaseView::of(&statuses, is_current),
         history,
     };
-    let statuses: Vec<_> =
-        found.iter().filter_map(|one| Some((one.name.as_str(), one.object.status.as_ref()?))).collect();
     FleetView { payload_alarm: super::payload::alarm(&view, &statuses, all_answered), ..view }
 }
 
@@ -353,6 +355,9 @@ fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
         (condition.type_ == "Ready"
             && (condition.reason == SUSPENDED || !advice::warnings(status).is_empty()))
             || LESS_THAN_GOOD.contains(&condition.reason.as_str())
+            || (condition.type_ == "DatabaseInSync"
+                && condition.status != "True"
+                && condition.reason != "Asynchronous")
             || fine_when(&condition.type_).is_some_and(|fine| condition.status != fine)
     });
     let views = bad.map(|condition| ConditionView {
