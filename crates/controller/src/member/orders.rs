@@ -96,6 +96,9 @@ impl Session {
                     _ => self.carry_out(&annotation, &member.node).await,
                 }
                 orders.obeyed.insert(annotation.key, annotation.value);
+                // If the annotation went first, a crash would leave the command without an answer.
+                self.show(Some(member), object.metadata.generation);
+                self.flush().await;
             }
             if let Err(error) = annotations::remove(&self.api, &self.caller, object, annotation.key).await {
                 // The watch shows the object again, and it is tried again.
