@@ -8,7 +8,7 @@ require:
 - check: {path: /spec/replica/source, oneOf: [null, "${PEER}"]}
   remedy: set spec.replica.source to ${PEER}
 - check: {path: /spec/replica/enabled, oneOf: [null]}
-  remedy: remove spec.replica.enabled, and set spec.replica.self instead
+  remedy: remove the whole of spec.replica if this is the primary. In a replica, replace its enabled with self
 - check: {path: /spec/replica/minApplyDelay, oneOf: [null]}
   remedy: remove spec.replica.minApplyDelay, because a delayed replica cannot be promoted
 - check: {path: /spec/externalClusters, contains: [{name: "${MEMBER}"}]}
@@ -49,19 +49,24 @@ synchronous:
   require:
   - check: {path: /spec/postgresql/parameters/synchronous_commit, oneOf: [null, "on", remote_apply]}
     remedy: remove synchronous_commit from spec.postgresql.parameters, or set it to "on" or remote_apply
+  - check: {path: /spec/postgresql/synchronous/standbyNamesPost, oneOf: [null]}
+    remedy: remove spec.postgresql.synchronous.standbyNamesPost
+  - check: {all: [{path: /spec/minSyncReplicas, oneOf: [null, 0]}, {path: /spec/maxSyncReplicas, oneOf: [null, 0]}]}
+    remedy: remove spec.minSyncReplicas and spec.maxSyncReplicas
+  supported:
+    check: {not: {path: /spec/instances, oneOf: [2]}}
+    remedy: set spec.instances to 1, or to at least 3. With 2, commits hang while either is down
   layouts:
   - name: single
     when: {path: /spec/instances, oneOf: [1]}
     wait: {method: first, number: 1, maxStandbyNamesFromCluster: 0, standbyNamesPre: ["${PEER}-${NAME}-0"]}
   # The list has one local name only. With two, they could acknowledge a commit without the other cluster.
   - name: replicated
-    when: {path: /spec/instances, atLeast: 3}
-    enterWhen: {path: /status/readyInstances, atLeast: 3}
+    when: {path: /spec/instances, atLeast: 2}
+    enterWhen: {path: /status/readyInstances, atLeast: 2}
     wait:
       {method: first, number: 2, maxStandbyNamesFromCluster: 1, standbyNamesPre: ["${PEER}-${NAME}-0"], failoverQuorum: true}
     alone: {method: first, number: 1, maxStandbyNamesFromCluster: 1, failoverQuorum: true}
-  remedy: >-
-    set spec.instances to 1, or to at least 3 and wait until 3 are ready. Otherwise a local failover could lose commits
 
 found:
   when:

@@ -78,13 +78,13 @@ fn a_local_failover_replaces_a_standby_but_not_a_primary() {
 }
 
 #[test]
-fn commits_wait_for_a_local_replica_only_once_three_were_ready() {
+fn commits_wait_for_a_local_replica_once_one_was_ready() {
     let scale = |object: &Value, all, ready| {
         set(&with(object, &json!({"spec": {"instances": all}, "status": {"readyInstances": ready}})), LEADING)
     };
     let three = scale(&cluster(), 3, 3);
     for (object, number, fit) in
-        [(scale(&cluster(), 3, 1), 1, false), (scale(&three, 3, 2), 2, true), (scale(&three, 2, 2), 1, false)]
+        [(scale(&cluster(), 3, 1), 1, true), (scale(&three, 3, 1), 2, true), (scale(&three, 2, 2), 2, false)]
     {
         assert_eq!(object["spec"]["postgresql"]["synchronous"]["number"], number);
         assert_eq!(site().observe(&object, None).fit, fit);

@@ -22,9 +22,10 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
         _ if !status.problems.is_empty() => ("DatabaseProblem", clauses(&status.problems, MAX_PROBLEMS)),
         _ if snapshot.config.in_sync.is_none() => ("DatabaseNotAdopted", format!(
             "{}. Exactly two members must set spec.database. The leader's copy must be the only primary, or both must be \
-             empty; flagship force-lead chooses a primary otherwise", roles(status))),
+             empty; flagship fleet force-lead chooses a primary otherwise", roles(status))),
         _ if let Some(DatabaseMemberStatus { name, .. }) = with(DatabaseRole::Diverged) => ("Diverged", format!(
-            "the copy of {name} has changes that the primary lacks, so it cannot follow. Discard them with flagship database \
+            "the copy of {name} has changes that the primary lacks, so it cannot follow. After a force-lead they may be \
+             acknowledged commits: save them first. Discard them with flagship database \
              rewind, or copy the data again with flagship database rebuild")),
         (None, _) => ("NoPrimary", format!("no primary is known to be running: {}", roles(status))),
         (_, Some(standby)) => {
@@ -32,10 +33,11 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
             return Some(Condition::new(which, true, "StandbyInSync", message));
         }
         _ if status.durability == Durability::Asynchronous => (ASYNCHRONOUS,
-            "commits do not wait for the other cluster: a planned move loses nothing, but a failover needs flagship force-lead".into()),
+            "commits do not wait for the other cluster: a planned move loses nothing, but a failover needs flagship fleet force-lead".into()),
         _ => {
-            let commits = if status.durability == Durability::Strict { "wait for a standby" } else { "continue without it" };
-            ("NoStandbyInSync", format!("no running standby is in sync, so there is no automatic failover, and commits {commits}: {}", roles(status)))
+            let is_strict = view.leads() && status.durability == Durability::Strict;
+            let commits = if is_strict { ", and commits wait" } else { "" };
+            ("NoStandbyInSync", format!("no running standby is in sync, so there is no automatic failover{commits}: {}", roles(status)))
         }
     };
     Some(Condition::new(which, false, reason, message))

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use flagship_node::{Directive, Snapshot, State, Unfit};
 use flagship_types::Role;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::time::Instant;
 
 use crate::payload::progress::Progress;
@@ -20,6 +22,8 @@ const SUCCESSOR_WAIT: Duration = Duration::from_secs(3);
 /// A member that is to be removed while nobody can say who leads waits this long, then deletes what runs here: it
 /// will not be there to lead anyway.
 const HOLD_PATIENCE: Duration = Duration::from_secs(60);
+/// How long a removal waits for a move of the database.
+const PROMOTION_WAIT: Duration = Duration::from_secs(180);
 
 /// Why a member gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +98,14 @@ fn has_heirs(snapshot: &Snapshot) -> bool {
         .members
         .iter()
         .any(|member| member.name != snapshot.member && member.linked && member.state == State::Alive)
+}
+
+/// Whether the other copy of the database is being demoted for this member. If it left now, neither would be the primary.
+pub(crate) fn owes_promotion(snapshot: &Snapshot, deleted: Option<&Time>) -> bool {
+    let Some(set) = &snapshot.config.in_sync else { return false };
+    let next = set.successor.as_ref().or(set.token.as_ref().map(|_| &set.primary));
+    next.is_some_and(|copy| copy.member == snapshot.member)
+        && deleted.is_some_and(|at| Timestamp::now().duration_since(at.0).unsigned_abs() < PROMOTION_WAIT)
 }
 
 /// Whether somebody could take over right now.
@@ -176,6 +188,22 @@ mod tests {
         assert!(!removal.has_to_hurry(&stopping, late), "the daemon stays");
         let mut patient = Departure::new(Why::Shutdown, Role::Leader, now);
         assert!(!patient.has_to_hurry(&stopping, now), "not before it has begun");
+    }
+
+    #[test]
+    fn a_removal_waits_for_a_move_of_the_database_but_not_for_ever() {
+        let (mut snapshot, now) = (standby(), Time(Timestamp::now()));
+        let copy = |member| flagship_types::DatabaseCopy { member, id: 1 };
+        let mut set = flagship_types::InSyncSet::new(
+            copy("other".parse().unwrap()),
+            Some(copy(snapshot.member.clone())),
+        );
+        snapshot.config.in_sync = Some(Box::new(set.clone()));
+        assert!(!owes_promotion(&snapshot, Some(&now)));
+        set.successor.clone_from(&set.standby);
+        snapshot.config.in_sync = Some(Box::new(set));
+        assert!(owes_promotion(&snapshot, Some(&now)));
+        assert!(!owes_promotion(&snapshot, Some(&Time(now.0 - PROMOTION_WAIT * 2))));
     }
 
     #[test]

@@ -110,6 +110,9 @@ impl Session {
         let status = self.stored().await.map_err(|error| error.to_string())?;
         let Some(Promised { stop_grace, .. }) = Promised::of(&status) else { return Ok(None) };
         let (inventory, _) = self.best_known_inventory(&status).await;
+        if inventory.is_empty() {
+            self.halt_database(&status).await;
+        }
         Ok((!inventory.is_empty()).then_some((status, stop_grace, inventory)))
     }
 

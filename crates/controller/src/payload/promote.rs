@@ -152,7 +152,7 @@ impl Steps {
         }
         let prepared = async {
             self.before_promote(term, resumed, target).await?;
-            self.promote_database(term, target).await;
+            self.promote_database(term, resumed, target).await;
             Ok(())
         };
         // The hook is asked before anything of the payload is written. Each write needs a permit of the node all the

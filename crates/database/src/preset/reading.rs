@@ -37,11 +37,12 @@ impl Site {
 
     /// What the user has to change in the object.
     pub fn problems(&self, object: &Value) -> Vec<String> {
-        let mut all = self.adoption_problems(object);
-        all.extend(
-            self.waiting().filter(|_| self.matching_layout(object).is_none()).map(|one| one.remedy.clone()),
-        );
-        all.extend(other_owner(object, &self.schema.role.field, &ONE_TIME_MANAGERS));
+        let (mut all, field) = (self.adoption_problems(object), &self.schema.role.field);
+        let when = match self.schema.role.primary.holds(object) {
+            true => ". Removing only that field can demote this primary, so remove the whole block around it",
+            false => "",
+        };
+        all.extend(other_owner(object, field, &ONE_TIME_MANAGERS).map(|remedy| remedy + when));
         all
     }
 
@@ -53,13 +54,13 @@ impl Site {
         )
     }
 
-    /// The others cannot block the first write: the role can leave the user's manifest only once Flagship owns it too, and
-    /// instances get ready only after founding.
+    /// These also block the first write.
     fn adoption_problems(&self, object: &Value) -> Vec<String> {
         let mut all = self.unmet(&self.schema.require, object);
         match self.waiting() {
             Some(synchronous) => {
                 all.extend(self.unmet(&synchronous.require, object));
+                all.extend(self.unmet(synchronous.supported.as_slice(), object));
                 all.extend(other_owner(object, &synchronous.field, &[]));
             }
             None if self.durability != Durability::Asynchronous => {

@@ -90,8 +90,8 @@ pub(super) struct Synchronous {
     pub field: Pointer,
     #[serde(default)]
     pub require: Vec<Requirement>,
+    pub supported: Option<Requirement>,
     pub layouts: Vec<Layout>,
-    pub remedy: String,
 }
 
 #[derive(Debug, Clone, Deserialize)]

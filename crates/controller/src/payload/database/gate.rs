@@ -1,5 +1,7 @@
 //! Orders the payload and the database: the payload stops before the demotion, and starts after the promotion.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use flagship_node::{Command, ElectionInput};
 use flagship_types::Term;
 use tokio::sync::watch;
@@ -21,16 +23,21 @@ pub(crate) struct Gate {
     pub(super) allowed: watch::Sender<Option<Change>>,
     /// What the database has completed.
     pub(super) done: watch::Sender<Option<Change>>,
+    /// The last term in which the payload was let through.
+    started: AtomicU64,
 }
 
 impl Steps {
     /// Lets the promotion begin, and waits for it. A payload that already runs does not depend on the probe.
-    pub(crate) async fn promote_database(&self, term: Term, target: &Target) {
+    pub(crate) async fn promote_database(&self, term: Term, resumed: bool, target: &Target) {
         let change = Change::Promotion(term);
         amend(&self.database.allowed, |allowed| *allowed = Some(change));
-        if self.has_database(target) && self.tracker.borrow().inventory.is_empty() {
+        let has_started = self.database.started.load(Ordering::Relaxed) == term.0;
+        let runs = (resumed || has_started) && !self.tracker.borrow().inventory.is_empty();
+        if self.has_database(target) && !runs {
             self.await_database(change, target).await;
         }
+        self.database.started.store(term.0, Ordering::Relaxed);
     }
 
     /// Lets the demotion begin, and waits until the lead may be released.

@@ -13,6 +13,8 @@ use super::object::DatabaseApi;
 
 const PRESET_INTERVAL: Duration = Duration::from_secs(30);
 const DRY_RUN_INTERVAL: Duration = Duration::from_secs(10);
+/// Before the old primary is removed from the set.
+const FRESH_DRY_RUN: Duration = Duration::from_secs(1);
 
 pub(super) struct Observer {
     pub api: DatabaseApi,
@@ -90,16 +92,21 @@ impl Observer {
         self.problems.extend(site.problems(object).iter().map(|problem| format!("{title}: {problem}")));
         let read = site.observe(object, None);
         let primary = read.settings.primary;
-        // Neither a halt nor a token waits for a pod.
-        if (view.duty == DatabaseDuty::Halt && primary && !read.settings.halt)
-            || (view.duty == DatabaseDuty::Demote && read.token.is_some())
-        {
+        let needs_no_probe = match view.duty {
+            DatabaseDuty::Halt => primary,
+            DatabaseDuty::Demote => {
+                (primary && read.probe != Probe::Down) || read.changing || read.token.is_some()
+            }
+            _ => false,
+        };
+        if needs_no_probe && !read.settings.halt {
             return read;
         }
         let leads = matches!(view.duty, DatabaseDuty::Lead { .. });
         let takes_over = leads
             && view.in_sync.as_ref().is_some_and(|set| set.primary.member.as_str() != self.names.member);
-        self.tried.take_if(|(at, role)| at.elapsed() >= DRY_RUN_INTERVAL || *role != primary || takes_over);
+        let max_age = if takes_over { FRESH_DRY_RUN } else { DRY_RUN_INTERVAL };
+        self.tried.take_if(|(at, role)| at.elapsed() >= max_age || *role != primary);
         let is_due = self.tried.is_none()
             && (leads || view.duty == DatabaseDuty::Follow)
             && !read.changing

@@ -41,7 +41,7 @@ pub(super) fn status(
         report.id != 0 && set.is_some_and(|set| set.primary.member == *me && !set.primary.is(me, report));
     let replaced = (is_replaced || report.role == DatabaseRole::Unrelated).then_some(
         "this copy is not the one on record, because its object or its data was replaced. If it holds the data that you \
-         want, run flagship force-lead for this member. Otherwise run flagship database rebuild",
+         want, run flagship fleet force-lead for this member. Otherwise run flagship database rebuild",
     );
     let problems = replaced.into_iter().chain(problems.iter().map(String::as_str)).take(MAX_PROBLEMS);
     DatabaseStatus {

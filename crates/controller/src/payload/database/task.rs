@@ -22,10 +22,11 @@ use crate::payload::step::Steps;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// While the payload waits for a role change, for at most [`HURRY_FOR`].
-const SHORT_INTERVAL: Duration = Duration::from_millis(250);
+const SHORT_INTERVAL: Duration = Duration::from_millis(200);
 const HURRY_FOR: Duration = Duration::from_secs(60);
 /// How often the node is asked whether a set is committed. That needs no request.
 const COMMIT_POLL: Duration = Duration::from_millis(20);
+const UNCOMMITTED: DatabaseDuty = DatabaseDuty::Lead { is_committed: false };
 
 /// Runs for as long as it is polled. A member without a database makes no requests.
 pub(crate) async fn run(steps: Arc<Steps>, mut targets: watch::Receiver<Target>) {
@@ -47,12 +48,20 @@ pub(crate) async fn run(steps: Arc<Steps>, mut targets: watch::Receiver<Target>)
     }
 }
 
+/// Until the view has changed, and its set is committed.
+async fn next_view(steps: &Steps, old: &DatabaseView) {
+    while steps.node.database_view().await.is_some_and(|view| view == *old || view.duty == UNCOMMITTED) {
+        sleep(COMMIT_POLL).await;
+    }
+}
+
 struct Task<'a> {
     steps: &'a Steps,
     spec: DatabaseSpec,
     observer: Observer,
     coordinator: Coordinator,
     lag: ShownLag,
+    allowed_since: Option<Instant>,
     /// Why the last action failed.
     error: Option<String>,
 }
@@ -75,38 +84,34 @@ impl<'a> Task<'a> {
             observer: Observer::new(api, names),
             coordinator,
             lag: ShownLag::default(),
+            allowed_since: None,
             error: None,
         }
     }
 
     /// `None`: the node has ended.
     async fn until_released(mut self, targets: &watch::Receiver<Target>) -> Option<()> {
-        let (mut directives, mut allowed) =
-            (self.steps.node.directive(), self.steps.database.allowed.subscribe());
-        let mut since = Instant::now();
+        let mut directives = self.steps.node.directive();
         loop {
             let change = match *directives.borrow_and_update() {
                 Directive::Run { term, .. } => Some(Change::Promotion(term)),
                 Directive::Stop { term, .. } => Some(Change::Demotion(term)),
                 Directive::Hold | Directive::Absent => None,
             };
-            let is_allowed = *allowed.borrow_and_update() == change;
-            let policy = self.policy(&targets.borrow(), change.filter(|_| is_allowed));
-            let hurries = change.is_some() && since.elapsed() < HURRY_FOR;
+            let policy = self.policy(&targets.borrow());
             tokio::select! {
-                biased;
-                changed = directives.changed() => {
-                    changed.ok()?;
-                    self.steps.database.done.send_replace(None);
-                    since = Instant::now();
-                }
-                Ok(()) = allowed.changed() => since = Instant::now(),
-                is_released = Box::pin(self.turn(policy, change, hurries)) => if is_released? { return Some(()) },
-            }
+                            biased;
+                            changed = directives.changed() => {
+                                changed.ok()?;
+                                self.steps.database.done.send_replace(None);
+            self.allowed_since = None;
+                            }
+                            is_released = Box::pin(self.turn(policy, change)) => if is_released? { return Some(()) },
+                        }
         }
     }
 
-    fn policy(&mut self, target: &Target, allowed: Option<Change>) -> Policy {
+    fn policy(&mut self, target: &Target) -> Policy {
         let mut policy = Policy::default();
         match target.settings.database.as_ref().filter(|wanted| wanted.name == self.spec.name) {
             Some(wanted) => self.spec.clone_from(wanted),
@@ -115,15 +120,13 @@ impl<'a> Task<'a> {
             None => (policy.release, self.spec.durability) = (true, Some(Durability::Asynchronous)),
         }
         policy.durability = self.spec.durability.unwrap_or_default().into();
-        policy.may_promote = matches!(allowed, Some(Change::Promotion(_)));
-        policy.may_demote = matches!(allowed, Some(Change::Demotion(_)));
         policy.down_timeout = target.settings.health.promote_timeout;
         policy.wall = wall_ms() / 1000;
         policy
     }
 
     /// One decision and the pause after it. Returns whether the database is released.
-    async fn turn(&mut self, policy: Policy, change: Option<Change>, hurries: bool) -> Option<bool> {
+    async fn turn(&mut self, mut policy: Policy, change: Option<Change>) -> Option<bool> {
         let (steps, began) = (self.steps, Instant::now());
         let seen = self.observer.observe(&self.spec, &steps.node.database_view().await?).await;
         let view = steps.node.database_view().await?;
@@ -131,6 +134,11 @@ impl<'a> Task<'a> {
             sleep(COMMIT_POLL).await;
             return Some(false);
         }
+        let mut gate = steps.database.allowed.subscribe();
+        let allowed = change.filter(|_| *gate.borrow() == change);
+        policy.may_promote = matches!(allowed, Some(Change::Promotion(_)));
+        policy.may_demote = matches!(allowed, Some(Change::Demotion(_)));
+        let hurries = allowed.is_some() && self.allowed_since.get_or_insert(began).elapsed() < HURRY_FOR;
         let action = self.coordinator.step(&view, &seen, policy, boot_now());
         self.publish(&view, &seen).await;
         let done = change.filter(|change| match change {
@@ -144,19 +152,18 @@ impl<'a> Task<'a> {
             None => None,
         };
         let next = began + if hurries && done.is_none() { SHORT_INTERVAL } else { INTERVAL };
-        let uncommitted = DatabaseDuty::Lead { is_committed: false };
-        if matches!(action, Some(Action::Propose(_))) || (view.duty == uncommitted && view.in_sync.is_some())
-        {
-            while Instant::now() < next {
-                sleep(COMMIT_POLL).await;
-                if Some(steps.node.database_view().await?)
-                    .is_some_and(|now| now != view && now.duty != uncommitted)
-                {
-                    return Some(false);
-                }
+        let awaits_node = match view.duty {
+            DatabaseDuty::Hold => change.is_some(),
+            _ => {
+                matches!(action, Some(Action::Propose(_)))
+                    || (view.duty == UNCOMMITTED && view.in_sync.is_some())
             }
+        };
+        tokio::select! {
+            () = tokio::time::sleep_until(next), if !awaits_node => {}
+            _ = tokio::time::timeout(INTERVAL, next_view(steps, &view)), if awaits_node => {}
+            _ = gate.changed() => {}
         }
-        tokio::time::sleep_until(next).await;
         Some(false)
     }
 

@@ -70,7 +70,11 @@ pub(super) async fn with_killed_daemon(fleet: &Fleet, index: usize) -> Result<St
         pods::kill(&[pod]).await.map(|()| delay)
     };
     let (ordered, delay) = tokio::join!(order(fleet, start), kill);
-    let what = format!("{}'s daemon killed {:.2} s after {step:?}", victim.site.name, ordered.and(delay)?);
+    // If the answer was not stored yet, the next replica replies that a move is already under way.
+    if let Err(error) = ordered {
+        tell(&format!("{error:#}"));
+    }
+    let what = format!("{}'s daemon killed {:.2} s after {step:?}", victim.site.name, delay?);
     let done = finish(fleet, start).await.context(what.clone())?;
     Ok(format!("{what}: {done}"))
 }
