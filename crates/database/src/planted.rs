@@ -17,4 +17,6 @@ pub enum PlantedBug {
     PromotedBeforeRemoval,
     /// A standby is not configured to wait (E159).
     StandbyDoesNotWait,
+    /// A replaced primary is not halted, and its commits stop waiting (E159).
+    OldPrimaryStopsWaiting,
 }

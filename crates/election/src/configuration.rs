@@ -117,6 +117,7 @@ impl Election {
             self.ask_record(peer);
         }
         let Stage::Leader(lead) = &self.stage else {
+            self.ask_for_set();
             return self.step_leaving();
         };
         // While another leader is known this one writes no configuration, as the newest one decides which of the two

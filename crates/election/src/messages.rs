@@ -153,7 +153,7 @@ impl Election {
         if !self.see(highest) {
             return;
         }
-        if !self.would_lose_set(config) {
+        if !self.would_lose_set(from, config) {
             self.adopt_config(config);
         }
         if let Some(peer) = self.peers.get_mut(from) {

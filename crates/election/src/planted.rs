@@ -74,6 +74,8 @@ pub enum PlantedBug {
     SetCommittedAlone,
     /// A leader takes no fresh term when the versions of its own run out.
     VersionsRunOut,
+    /// A leader adopts an earlier leader's in-sync set that was never committed.
+    AbandonedSetAdopted,
 }
 
 impl crate::Election {

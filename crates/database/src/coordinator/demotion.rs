@@ -30,12 +30,15 @@ impl Coordinator {
         self.timers.halting.track(self.is_halting, now);
         let is_undemoted = !seen.settings.primary && seen.probe == Probe::Stopped { primary: true };
         self.timers.undemoted.track(is_undemoted && seen.settings.halt && !seen.changing, now);
+        // A copy that catches up is past the fork too.
+        let is_stuck = std::mem::replace(&mut self.position, seen.position()) == self.position;
         let is_past_fork = |set: &InSyncSet| {
             set.primary.member != self.me && set.fork != 0 && seen.position() > Some(set.fork)
         };
-        self.timers
-            .diverged
-            .track(set.is_some_and(is_past_fork) && peer_role(view) == Some(DatabaseRole::Primary), now);
+        self.timers.diverged.track(
+            is_stuck && set.is_some_and(is_past_fork) && peer_role(view) == Some(DatabaseRole::Primary),
+            now,
+        );
     }
 
     /// Whether a leader that steps down may release the lead.

@@ -64,9 +64,13 @@ pub struct Coordinator {
     policy: Policy,
     /// The stream at the previous step.
     previous: Option<Replication>,
+    /// A standby's position at the previous step.
+    position: Option<u64>,
     admission: Option<Admission>,
     /// A halt has begun, and is repeated until it holds.
     is_halting: bool,
+    /// The object's counter when the release began.
+    writes_at_release: Option<u64>,
     timers: Timers,
     bug: Option<PlantedBug>,
 }
@@ -89,7 +93,17 @@ impl Coordinator {
     /// For a process that starts.
     pub fn new(me: MemberName) -> Self {
         let (policy, timers) = Default::default();
-        Self { me, policy, previous: None, admission: None, is_halting: false, timers, bug: None }
+        Self {
+            me,
+            policy,
+            previous: None,
+            position: None,
+            admission: None,
+            is_halting: false,
+            writes_at_release: None,
+            timers,
+            bug: None,
+        }
     }
 
     /// For the simulator's tests of its own checkers.
@@ -107,6 +121,7 @@ impl Coordinator {
         now: Instant,
     ) -> Option<Action> {
         self.policy = policy;
+        self.writes_at_release.take_if(|_| !policy.release);
         self.track_replication(view, seen, now);
         self.track_promotion(view, seen, now);
         self.track_demotion(view, seen, now);
@@ -125,6 +140,9 @@ impl Coordinator {
             _ => None,
         };
         self.previous = seen.replication();
+        if self.bug == Some(PlantedBug::OldPrimaryStopsWaiting) && matches!(action, Some(Action::Halt(_))) {
+            return patch(seen, Settings { wait: false, ..seen.settings });
+        }
         if self.should_hand_over(view) { Some(Action::HandOver) } else { action }
     }
 

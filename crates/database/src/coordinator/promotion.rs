@@ -57,7 +57,10 @@ impl Coordinator {
     pub(super) fn promote(&self, view: &DatabaseView, set: &InSyncSet, seen: &Observation) -> Option<Action> {
         if !set.eligible().any(|copy| self.is_own(copy, set, seen)) {
             let is_read = seen.id != 0 || seen.probe == Probe::Missing;
-            return (self.policy.release && is_read).then_some(Action::Propose(None));
+            // The other member's primary may be halted, and only the set lets it lead and start again.
+            let is_needed = set.primary.member != self.me
+                && view.peer.as_ref().is_none_or(|(peer, report)| set.primary.is(peer, *report));
+            return (self.policy.release && is_read && !is_needed).then_some(Action::Propose(None));
         }
         let wait = self.policy.durability == Durability::Strict;
         let promoted = Settings { primary: true, wait, halt: false, token: set.token.is_some() };

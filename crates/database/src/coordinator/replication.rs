@@ -26,6 +26,15 @@ impl Coordinator {
                     && self.previous.is_none_or(|before| before.flushed >= stream.flushed)
             }
             Probe::Primary(None) | Probe::Unreadable => true,
+            // The primary may be running behind a blocked probe, and the standby is not.
+            Probe::Unknown
+                if view
+                    .peer
+                    .as_ref()
+                    .is_some_and(|(_, peer)| peer.id != 0 && peer.role != DatabaseRole::Standby) =>
+            {
+                true
+            }
             // If it is the primary that fails, the standby is needed in the set.
             _ => view.peer.is_none(),
         };
@@ -62,10 +71,18 @@ impl Coordinator {
             }
             Some(_) => Some(Action::Propose(Some(self.without_standby(set)))),
             None if !is_committed(view) => None,
-            None if self.policy.release => patch(seen, ALONE).or(Some(Action::Propose(None))),
+            None if self.policy.release => Some(self.release(seen)),
             None if set.fork != 0 && seen.replication().is_some() => propose(set, |set| set.fork = 0),
             None => self.admit(view, set, seen, admission, now),
         }
+    }
+
+    /// Writes at least once: an admission's patch may still be under way, and nobody would reverse it later.
+    fn release(&mut self, seen: &Observation) -> Action {
+        if *self.writes_at_release.get_or_insert(seen.writes) == seen.writes {
+            return Action::Patch(ALONE);
+        }
+        patch(seen, ALONE).unwrap_or(Action::Propose(None))
     }
 
     fn has_caught_up(&self, seen: &Observation) -> bool {

@@ -130,7 +130,7 @@ impl Election {
         let allows = match (self.in_sync(), report) {
             // Without a majority, nothing could revoke the token (E160).
             (Some(InSyncSet { successor: Some(successor), token: Some(_), .. }), Some(report))
-                if self.quorum().is_none() =>
+                if self.quorum().is_none() && !self.is_rebuilt(successor) =>
             {
                 successor.is(member, report)
             }
@@ -148,6 +148,13 @@ impl Election {
         allows || self.has(PlantedBug::StaleCopyLeads)
     }
 
+    /// Whether that peer has replaced its copy, without having written a newer set.
+    fn is_rebuilt(&self, copy: &DatabaseCopy) -> bool {
+        let metadata = self.peers.get(&copy.member).and_then(Peer::metadata);
+        let report = metadata.filter(|m| m.config == self.config().version).and_then(|m| m.database);
+        report.is_some_and(|report| report.id != 0 && ![report.id, report.instance].contains(&copy.id))
+    }
+
     /// Availability: another member has been forced to lead, and its set has arrived.
     pub(crate) fn is_replaced_as_primary(&self) -> bool {
         self.quorum().is_none()
@@ -158,7 +165,9 @@ impl Election {
     /// set may lack this leader (E151).
     pub(crate) fn is_abandoned(&self, version: ConfigVersion) -> bool {
         let term = if let Stage::Leader(lead) = &self.stage { Some(lead.term) } else { self.record.held };
-        self.in_sync().is_some() && term.is_some_and(|term| version.term() < term)
+        self.in_sync().is_some()
+            && term.is_some_and(|term| version.term() < term)
+            && !self.has(PlantedBug::AbandonedSetAdopted)
     }
 
     /// A claimant checks this itself, unless its release does not know the set.
@@ -169,8 +178,26 @@ impl Election {
     }
 
     /// An older release passes configurations on without the set. A member without a record needs their version even so (E153).
-    pub(crate) fn would_lose_set(&self, relayed: &FleetConfig) -> bool {
-        self.record.may_vote && self.in_sync().is_some() && relayed.in_sync.is_none()
+    pub(crate) fn would_lose_set(&self, from: &MemberName, relayed: &FleetConfig) -> bool {
+        let Some(set) = self.in_sync() else { return false };
+        // That member removed the set on purpose, and may have lost its lease before it could announce that.
+        let has_released = set.eligible().any(|copy| copy.member == *from)
+            && self
+                .peers
+                .get(from)
+                .and_then(Peer::metadata)
+                .is_some_and(|metadata| metadata.database.is_none());
+        self.record.may_vote && relayed.in_sync.is_none() && !has_released
+    }
+
+    /// A leader does not announce a version again that this member already has from an older release (E153).
+    pub(crate) fn ask_for_set(&mut self) {
+        if self.database.is_some() && self.in_sync().is_none() {
+            let has_copy = |p: &Peer| p.metadata().is_some_and(|metadata| metadata.database.is_some());
+            for leader in self.names(|p| p.is_linked() && p.says_it_leads() && has_copy(p)) {
+                self.ask_record(&leader);
+            }
+        }
     }
 
     /// Completes a configuration that first arrived through an older release (E153).

@@ -60,8 +60,8 @@ impl Election {
         let Some((member, report)) = peer.and_then(|p| Some((p.name().clone(), report_of(p)?))) else {
             return named;
         };
-        (set.successor, set.token) =
-            (Some(DatabaseCopy { member: member.clone(), id: report.instance }), None);
+        // The token protects any instance, so a local failover there does not end the move.
+        (set.successor, set.token) = (Some(DatabaseCopy { member: member.clone(), id: report.id }), None);
         self.write_set(Some(set));
         Some(member)
     }

@@ -68,7 +68,7 @@ impl World {
     }
 
     /// The plan begins now.
-    pub(crate) fn begin_plan(&mut self) {
+    pub fn begin_plan(&mut self) {
         self.plan_began = self.now;
         for (i, timed) in self.plan.faults.iter().enumerate() {
             self.queue.push(self.now + nanos(timed.at), Event::Begin(i));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flagship_node::{Directive, DurableRecord, ElectionSpec, Machine, NodeSpec, PauseDetector, Restored};
 use flagship_types::{Epoch, FleetConfig, MemberName, PeerAddress, Rank, Term};
 
+use super::database::Task;
 use super::payload::Payload;
 use super::replica_lease::{Daemon, ReplicaLease};
 use super::world::Event;
@@ -95,6 +96,7 @@ impl HostSpec {
 /// A daemon.
 pub(crate) struct Process {
     pub(crate) machine: Machine,
+    pub(crate) database: Option<Task>,
     pub(crate) pauses: PauseDetector,
     /// When, on its own clock, the loop had meant to run.
     pub(crate) due: flagship_types::Instant,

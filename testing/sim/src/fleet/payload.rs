@@ -7,6 +7,7 @@ use flagship_node::{Directive, ElectionInput, Purpose, ResignReason};
 use flagship_types::{Instant, Mode, Term};
 use rand::RngExt;
 
+use super::database::Change;
 use super::world::{Event, World};
 use crate::clock::{Nanos, ms, nanos};
 use crate::paths::Host;
@@ -107,6 +108,9 @@ impl World {
         let after = nanos(self.hosts[id].spec.payload[0]);
         let now = self.now;
         let Some(process) = &mut self.hosts[id].process else { return };
+        if let Some(task) = &mut process.database {
+            task.directive_changed();
+        }
         process.began = false;
         process.deleting_since = None;
         // A write under way is waited for.
@@ -190,6 +194,9 @@ impl World {
         if self.hosts[id].invalid && !self.hosts[id].payload.exists(self.now) {
             return self.step_after(id, 5 * AGAIN);
         }
+        if self.awaits_database(id, Change::Promotion(term)) && !self.hosts[id].payload.exists(self.now) {
+            return self.step_after(id, AGAIN / 2);
+        }
         let payload = &self.hosts[id].payload;
         if let Some(missing) = payload.objects.iter().position(Option::is_none) {
             if self.permitted(id, Purpose::Apply) != Some(term) {
@@ -252,6 +259,9 @@ impl World {
         if !self.hosts[id].payload.exists(now) {
             self.report_health(id);
             if let Some(term) = stop {
+                if self.awaits_database(id, Change::Demotion(term)) {
+                    return self.step_after(id, AGAIN / 2);
+                }
                 self.with_machine(id, |machine, now| machine.tell(ElectionInput::PayloadStopped(term), now));
             }
             return;

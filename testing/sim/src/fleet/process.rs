@@ -66,6 +66,7 @@ impl World {
         let directive = machine.directive().clone();
         host.process = Some(Process {
             machine,
+            database: None,
             pauses: PauseDetector::new(local, wall_ms),
             due: local,
             directive,
@@ -84,6 +85,7 @@ impl World {
         let name = host.spec.name;
         self.log(format_args!("{name} starts, epoch {}", epoch.0));
         self.checks.started(id);
+        self.start_database_task(id);
         self.report_health(id);
         self.perform(id);
         self.follow_directive(id);

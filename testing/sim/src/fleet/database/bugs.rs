@@ -33,12 +33,13 @@ impl Buggy for Databases {
         Planted::new(Bug::Election(InElection::StaleCopyLeads), &[20], "stale-standby"),
         Planted::new(Bug::Election(InElection::SetCommittedAlone), &[18], "partition"),
         Planted::new(Bug::Election(InElection::VersionsRunOut), &[20, 9], "versions"),
+        Planted::new(Bug::Election(InElection::AbandonedSetAdopted), &[20], "mix"),
         Planted::new(Bug::Coordinator(InCoordinator::AloneBeforeRemoval), &[18], "site"),
         Planted::new(Bug::Coordinator(InCoordinator::StandbyNeverRemoved), &[20], "site"),
         Planted::new(Bug::Coordinator(InCoordinator::AddedBeforeWaiting), &[18], "admission"),
         Planted::new(Bug::Coordinator(InCoordinator::AddedWhileBehind), &[18], "admission"),
         Planted::new(Bug::Coordinator(InCoordinator::PromotedBeforeRemoval), &[18], "site"),
-        Planted::new(Bug::Coordinator(InCoordinator::StandbyDoesNotWait), &[19], "site"),
+        Planted::new(Bug::Coordinator(InCoordinator::OldPrimaryStopsWaiting), &[19], "site"),
         Planted::new(Bug::Coordinator(InCoordinator::StandbyDoesNotWait), &[21], "site"),
     ];
 

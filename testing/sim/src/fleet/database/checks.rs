@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use flagship_database::Durability;
 use flagship_node::Purpose;
 use flagship_types::quorum::has_majority;
-use flagship_types::{FleetConfig, MemberName};
+use flagship_types::{DatabaseCopy, Durability, FleetConfig, InSyncSet, MemberName, Mode};
 
+use super::engine::Management;
 use super::{DatabaseFault, Setup};
 use crate::clock::{Nanos, ms};
 use crate::fleet::fault::Host;
@@ -38,15 +38,39 @@ impl World {
         self.database.ledger.last.map(|last| (last.host, Duration::from_nanos(self.now - last.at)))
     }
 
-    /// Commits work, and every member with a copy has stored a set with both. True without a database.
+    /// The in-sync set in that host's status.
+    pub fn stored_set(&self, host: Host) -> Option<&InSyncSet> {
+        self.stored_config(host)?.in_sync.as_deref()
+    }
+
+    /// Commits work, and the standby is in the stored sets, or streams if commits never wait. A release must be complete
+    /// instead. True without a database.
     pub fn is_database_in_sync(&self) -> bool {
+        let Some(setup) = self.plan.database else { return true };
+        let Some((primary, _)) = self.last_commit().filter(|(_, age)| age.as_secs() == 0) else {
+            return false;
+        };
+        let site = &self.database.sites[primary];
+        if !self.is_managed() {
+            // The standby's release waits for that of the primary.
+            return self.database.management[primary] == Management::Managed
+                || !(self.database.management.contains(&Management::Releasing) || site.running.wait);
+        }
         let has_both = |host| {
             self.stored_config(host)
                 .is_some_and(|config| self.is_listed(config, 0) && self.is_listed(config, 1))
         };
-        let commits =
-            self.last_commit().is_some_and(|(host, age)| age.as_secs() == 0 && self.is_healthy_primary(host));
-        self.plan.database.is_none() || (commits && (0..2).all(has_both))
+        self.is_healthy_primary(primary)
+            && match setup.durability {
+                Durability::Asynchronous => {
+                    site.confirmed.is_some_and(|(flushed, _)| flushed + 1 >= site.log.len())
+                }
+                _ => (0..2).all(has_both),
+            }
+    }
+
+    fn is_managed(&self) -> bool {
+        self.database.management == [Management::Managed; 2]
     }
 
     pub(super) fn acknowledge(&mut self, host: Host, position: usize, setup: Setup) {
@@ -64,7 +88,7 @@ impl World {
             self.violate(18, format!("{name} serves without an acknowledged commit"));
         }
         self.database.ledger = Ledger { last: Some(new), excused: self.now };
-        if setup.durability == Durability::Strict && !self.has_every_commit(1 - host) {
+        if setup.durability == Durability::Strict && self.is_managed() && !self.has_every_commit(1 - host) {
             self.violate(21, format!("{name} acknowledged a commit that only it has"));
         }
     }
@@ -76,7 +100,7 @@ impl World {
             let grants = |voter: &MemberName| {
                 stored().any(|(host, own)| self.hosts[host].spec.is(voter) && own.version <= config.version)
             };
-            has_majority(&config.voters, grants)
+            config.mode == Mode::Quorum && has_majority(&config.voters, grants)
         };
         let is_eligible =
             |host| stored().any(|(_, config)| self.is_listed(config, host) && can_elect(config));
@@ -89,14 +113,22 @@ impl World {
     }
 
     pub(super) fn check_commits_resume(&mut self, setup: Setup) {
-        use DatabaseFault::{Down, LatePatches, SlowOperator, SlowReplication};
+        use DatabaseFault::{Down, LatePatches, OperatorDown, SlowOperator, SlowReplication};
         let works = |host: Host| self.hosts[host].runs() && self.hosts[host].reaches_api();
         let could_commit = |host: Host| {
             let stores = |voter| {
                 voter != host && works(voter) && self.paths.open(host, voter) && self.paths.open(voter, host)
             };
+            // Its copy was replaced during its election, so it must not promote.
+            let site = &self.database.sites[host];
+            let standby = self.stored_set(host).and_then(|set| set.standby.as_ref());
+            let is_replaced = standby
+                .is_some_and(|copy| self.hosts[host].spec.is(&copy.member) && copy.id != site.instance);
             works(host)
+                && !is_replaced
                 && !self.suffers(host, Down)
+                && !self.suffers(host, OperatorDown)
+                && (!site.awaits_log() || self.can_stream_from(1 - host))
                 && self.permitted(host, Purpose::Apply).is_some()
                 && (0..self.hosts.len()).any(stores)
         };
@@ -104,6 +136,7 @@ impl World {
             [LatePatches, SlowOperator, SlowReplication].into_iter().any(|what| self.either_suffers(what));
         if setup.durability == Durability::Strict
             || is_slow
+            || !self.is_managed()
             || self.paths.loss_percent() > 0
             || !(0..2).any(could_commit)
         {
@@ -118,8 +151,14 @@ impl World {
     }
 
     fn is_listed(&self, config: &FleetConfig, host: Host) -> bool {
-        let id = config.in_sync.as_ref().and_then(|set| set.id_of(&self.hosts[host].spec.member()));
-        id == Some(self.database.sites[host].id)
+        let site = &self.database.sites[host];
+        let is_it = |copy: &DatabaseCopy| {
+            self.hosts[host].spec.is(&copy.member) && [site.id, site.instance].contains(&copy.id)
+        };
+        // The token holds such a primary back until it has every commit.
+        let awaits_log =
+            |set: &InSyncSet| set.token.is_some() && set.successor.as_ref() == Some(&set.primary);
+        config.in_sync.as_ref().is_some_and(|set| set.copies().any(is_it) && !awaits_log(set))
     }
 
     fn has_every_commit(&self, host: Host) -> bool {

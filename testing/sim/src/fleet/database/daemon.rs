@@ -1,62 +1,211 @@
-//! The daemon's IO around the real coordinator and election.
+//! The daemon's IO around the real coordinator and election, as in the controller's `payload/database`.
 
-use flagship_database::{Action, Coordinator};
+use std::time::Duration;
+
+use flagship_database::{Action, Coordinator, Observation, Policy, Probe};
 use flagship_election::{Claim, Message};
-use flagship_node::Purpose;
-use flagship_types::DatabaseDuty;
+use flagship_node::{Directive, ElectionInput, Purpose, ResignReason};
+use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseView, Durability, Term};
 use flagship_wire::PeerMessage;
 
-use super::engine::{Patch, TICK};
+use super::engine::Management;
+use super::site::{Edit, Patch};
 use super::{DatabaseFault, Setup};
-use crate::clock::ms;
+use crate::clock::{Nanos, ms};
 use crate::fleet::fault::Host;
 use crate::fleet::world::World;
 
+const INTERVAL: Nanos = ms(1_000);
+const SHORT_INTERVAL: Nanos = ms(250);
+const DRY_RUN_INTERVAL: Nanos = ms(10_000);
+/// Short enough for faults to outlast it.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A role change in one term.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    Promotion(Term),
+    Demotion(Term),
+}
+
+/// What one process remembers about its database.
+pub(crate) struct Task {
+    coordinator: Coordinator,
+    /// What the payload is ready for.
+    allowed: Option<Change>,
+    /// What the database has completed.
+    done: Option<Change>,
+    due: Nanos,
+    last: Observation,
+    /// When a dry run last passed, and whether the object said primary then.
+    tried: Option<(Nanos, bool)>,
+}
+
+impl Task {
+    pub(crate) fn directive_changed(&mut self) {
+        (self.done, self.due) = (None, 0);
+    }
+}
+
 impl World {
-    /// Runs once a second, and when a process has started.
-    pub(super) fn coordinate(&mut self, id: Host, setup: Setup) {
-        let host = &self.hosts[id];
-        let number = host.number;
-        let slot = &mut self.database.sites[id].coordinator;
-        slot.take_if(|(process, _)| *process != number);
-        if !host.runs() || !host.reaches_api() || (slot.is_some() && !self.now.is_multiple_of(10 * TICK)) {
+    pub(crate) fn start_database_task(&mut self, id: Host) {
+        let is_managed = self.database.management.get(id).is_some_and(|state| *state != Management::Released);
+        if self.plan.database.is_none() || !is_managed {
             return;
         }
-        let new = Coordinator::new(host.spec.member(), setup.durability);
+        let coordinator = Coordinator::new(self.hosts[id].spec.member());
         #[cfg(feature = "planted-bugs")]
-        let new = new.with_bug(self.record.planted_in_database);
-        let mut coordinator = slot.take().map_or(new, |(_, known)| known);
-        let (name, seen, mut step) = (host.spec.name, self.observe(id), None);
-        self.wake(id);
-        self.with_machine(id, |machine, now| {
-            machine.report_database(Some(coordinator.report(&seen)), now);
-            let view = machine.election().database_view();
-            step = coordinator.step(&view, &seen, now).map(|action| (view, action));
-        });
-        self.database.sites[id].coordinator = Some((number, coordinator));
-        let Some((view, action)) = step else { return };
-        self.log(format_args!("{name} database {action:?}"));
-        let purpose = if view.duty == DatabaseDuty::Follow { Purpose::Delete } else { Purpose::Apply };
-        match action {
-            Action::Propose(set) => {
-                self.with_machine(id, |machine, now| machine.propose_in_sync(view.version, set, now))
-            }
-            Action::Patch(settings) if self.permitted(id, purpose).is_some() => {
-                let most = ms(if self.suffers(id, DatabaseFault::LatePatches) { 12_000 } else { 200 });
-                let patch =
-                    Patch { arrives: self.now + self.draw(most), expects: (seen.id, seen.writes), settings };
-                self.database.sites[id].patches.push(patch);
-            }
-            _ => {}
+        let coordinator = coordinator.with_bug(self.record.planted_in_database);
+        let task = Task {
+            coordinator,
+            allowed: None,
+            done: None,
+            due: 0,
+            last: Observation::default(),
+            tried: None,
+        };
+        self.set_task(id, Some(task));
+    }
+
+    /// Lets the role change begin. Returns whether the payload has to wait for it.
+    pub(crate) fn awaits_database(&mut self, id: Host, change: Change) -> bool {
+        let Some(task) = self.task(id) else { return false };
+        if task.allowed.replace(change) != Some(change) {
+            task.due = 0;
         }
+        let waits = task.done != Some(change);
+        if let Change::Demotion(term) = change {
+            self.with_machine(id, |machine, now| machine.tell(ElectionInput::DeletionBegan(term), now));
+        }
+        waits
+    }
+
+    pub(super) fn coordinate(&mut self, id: Host, setup: Setup) {
+        let now = self.now;
+        if self.hosts[id].runs() && self.task(id).is_some_and(|task| task.due <= now) {
+            self.wake(id);
+            self.database_turn(id, setup);
+        }
+    }
+
+    fn task(&mut self, id: Host) -> Option<&mut Task> {
+        self.hosts[id].process.as_mut()?.database.as_mut()
+    }
+
+    fn set_task(&mut self, id: Host, task: Option<Task>) {
+        let report = task.as_ref().map(|_| DatabaseReport::default());
+        if let Some(process) = &mut self.hosts[id].process {
+            process.database = task;
+        }
+        self.with_machine(id, |machine, now| machine.report_database(report, now));
+    }
+
+    fn database_turn(&mut self, id: Host, setup: Setup) -> Option<()> {
+        let (now, local) = (self.now, self.hosts[id].clock.read(self.now));
+        let view = self.machine(id)?.election().database_view();
+        let seen = self.observe(id, &view)?;
+        let change = match *self.machine(id)?.directive() {
+            Directive::Run { term, .. } => Some(Change::Promotion(term)),
+            Directive::Stop { term, .. } => Some(Change::Demotion(term)),
+            Directive::Hold | Directive::Absent => None,
+        };
+        let mut policy = Policy::default();
+        policy.release = self.database.management[id] != Management::Managed;
+        policy.durability = if policy.release { Durability::Asynchronous } else { setup.durability };
+        policy.down_timeout = Some(DOWN_TIMEOUT);
+        let Task { coordinator, allowed, done, due, .. } = self.task(id)?;
+        policy.may_promote = *allowed == change && matches!(change, Some(Change::Promotion(_)));
+        policy.may_demote = *allowed == change && matches!(change, Some(Change::Demotion(_)));
+        let action = coordinator.step(&view, &seen, policy, local);
+        *done = change.filter(|change| match change {
+            Change::Promotion(_) => coordinator.is_serving(&view, &seen),
+            Change::Demotion(_) => coordinator.has_stepped_down(&view, &seen),
+        });
+        let hurries = *done != change
+            || matches!(action, Some(Action::Propose(_)))
+            || view.duty == DatabaseDuty::Lead { is_committed: false };
+        *due = now + if hurries { SHORT_INTERVAL } else { INTERVAL };
+        let (report, is_released) = (coordinator.report(&view, &seen), coordinator.is_released(&view, &seen));
+        self.with_machine(id, |machine, now| machine.report_database(Some(report), now));
+        if let Some(action) = action {
+            self.carry_out(id, action, &view, &seen);
+        } else if is_released {
+            self.database.management[id] = Management::Released;
+            self.set_task(id, None);
+        }
+        Some(())
+    }
+
+    fn observe(&mut self, id: Host, view: &DatabaseView) -> Option<Observation> {
+        if !self.hosts[id].reaches_api() {
+            let mut last = self.task(id)?.last.clone();
+            (last.probe, last.restart_pending) = (Probe::Unknown, false);
+            return Some(last);
+        }
+        let (now, has_operator) = (self.now, self.has_operator(id));
+        let mut seen = self.database.sites[id].observe(self.suffers(id, DatabaseFault::Down), now);
+        let leads = matches!(view.duty, DatabaseDuty::Lead { .. });
+        let takes_over =
+            leads && view.in_sync.as_ref().is_some_and(|set| !self.hosts[id].spec.is(&set.primary.member));
+        let (task, primary) = (self.task(id)?, seen.settings.primary);
+        task.last = seen.clone();
+        // Neither a halt nor a token waits for the probe.
+        if (view.duty == DatabaseDuty::Halt && primary && !seen.settings.halt)
+            || (view.duty == DatabaseDuty::Demote && seen.token.is_some())
+        {
+            seen.probe = Probe::Unknown;
+            return Some(seen);
+        }
+        task.tried.take_if(|(at, role)| now >= *at + DRY_RUN_INTERVAL || *role != primary || takes_over);
+        if (leads || view.duty == DatabaseDuty::Follow) && has_operator && !seen.changing && !seen.founding {
+            task.tried.get_or_insert((now, primary));
+        }
+        seen.writable = task.tried.is_some();
+        Some(seen)
+    }
+
+    fn carry_out(&mut self, id: Host, action: Action, view: &DatabaseView, seen: &Observation) {
+        let name = self.hosts[id].spec.name;
+        self.log(format_args!("{name} database {action:?}"));
+        let purpose =
+            if matches!(view.duty, DatabaseDuty::Lead { .. }) { Purpose::Apply } else { Purpose::Delete };
+        let change = match action {
+            Action::Propose(set) => {
+                return self.with_machine(id, |machine, now| machine.propose_in_sync(view.version, set, now));
+            }
+            Action::HandOver => {
+                let input = ElectionInput::Switchover { to: None, reason: ResignReason::Unhealthy };
+                return self.with_machine(id, |machine, now| machine.tell(input, now));
+            }
+            _ if !self.hosts[id].reaches_api() || self.permitted(id, purpose).is_none() => return,
+            Action::Patch(settings) => {
+                Edit::Role(settings, view.in_sync.as_ref().and_then(|set| set.token.as_ref()?.parse().ok()))
+            }
+            Action::Halt(settings) => {
+                self.delete_database_pod(id);
+                if settings == seen.settings {
+                    return;
+                }
+                Edit::Role(settings, None)
+            }
+            Action::Found => Edit::Founding(true),
+            Action::FinishFounding => Edit::Founding(false),
+            _ => unreachable!("{action:?} is not modelled"),
+        };
+        let most = ms(if self.suffers(id, DatabaseFault::LatePatches) { 12_000 } else { 200 });
+        let patch =
+            Patch { arrives: self.now + self.draw(most), expects: (seen.instance, seen.writes), change };
+        self.database.sites[id].patches.push(patch);
+    }
+
+    pub(super) fn is_named_primary(&self, host: Host) -> bool {
+        self.stored_set(host).is_some_and(|set| self.hosts[host].spec.is(&set.primary.member))
     }
 
     /// Whether this host leads, and its copy is the working primary.
     pub(super) fn is_healthy_primary(&self, host: Host) -> bool {
-        let set = self.durable(host).and_then(|record| record.election.config.in_sync.as_ref());
-        set.is_some_and(|set| self.hosts[host].spec.is(&set.primary.member))
-            && self.database.sites[host].running.primary
-            && !self.suffers(host, DatabaseFault::Down)
+        self.is_named_primary(host)
+            && self.takes_writes(host)
             && self.permitted(host, Purpose::Apply).is_some()
     }
 

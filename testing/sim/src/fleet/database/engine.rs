@@ -1,92 +1,62 @@
-//! The two copies: their logs, the replication between them, and the operators that load their settings.
+//! The two copies together: their writers, the replication between them, and their faults.
 
-use flagship_database::{Coordinator, Durability, Observation, Probe, Replication, Settings};
+use flagship_database::Settings;
+use flagship_types::{Durability, Role};
 
 use super::checks::Ledger;
+use super::site::{Pod, Site};
 use super::{DatabaseFault, Setup};
 use crate::clock::{Nanos, ms};
 use crate::fleet::fault::{Fault, Host};
 use crate::fleet::world::{Event, World};
 
 /// A primary writes one commit in each.
-pub(super) const TICK: Nanos = ms(100);
-/// How long a primary still lists a standby that is gone.
-const SENDER_TIMEOUT: Nanos = ms(7_000);
+const TICK: Nanos = ms(100);
 /// How long an administrator takes to rewind a diverged copy.
 const REWIND: Nanos = ms(3_000);
+/// How many records another instance in the standby's site is behind.
+const LOCAL_LAG: usize = 30;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Management {
+    Managed,
+    /// The status still has the database, but the spec does not.
+    Releasing,
+    Released,
+}
 
 pub(crate) struct Database {
     pub(super) sites: [Site; 2],
+    pub(super) management: [Management; 2],
     pub(super) ledger: Ledger,
-}
-
-/// A patch on its way to the API server. It arrives whatever becomes of its sender.
-pub(super) struct Patch {
-    pub arrives: Nanos,
-    pub expects: (u64, u64),
-    pub settings: Settings,
-}
-
-pub(super) struct Site {
-    pub id: u64,
-    writes: u64,
-    object: Settings,
-    pub running: Settings,
-    /// What the operator has read, and when the role and the wait take effect.
-    loading: Option<(Settings, Nanos, Nanos)>,
-    pub patches: Vec<Patch>,
-    /// Commit ids are unique, so logs that agree at one position agree before it.
-    pub log: Vec<u64>,
-    /// The writer waits for no commit before this position.
-    answered: usize,
-    pub promoted: Nanos,
-    /// What the standby last confirmed, and when.
-    confirmed: Option<(usize, Nanos)>,
-    diverged_since: Option<Nanos>,
-    /// With the number of its process.
-    pub coordinator: Option<(u64, Coordinator)>,
 }
 
 impl Database {
     pub(crate) fn new(setup: Option<Setup>) -> Self {
-        let is_strict = setup.is_some_and(|setup| setup.durability == Durability::Strict);
-        let sites = [Site::new(1, Settings { primary: true, wait: is_strict }), Site::empty(2)];
-        Self { sites, ledger: Ledger::default() }
-    }
-}
-
-impl Site {
-    fn new(id: u64, settings: Settings) -> Self {
-        Self {
-            id,
-            writes: 0,
-            object: settings,
-            running: settings,
-            loading: None,
-            patches: Vec::new(),
-            log: Vec::new(),
-            answered: 0,
-            promoted: 0,
-            confirmed: None,
-            diverged_since: None,
-            coordinator: None,
+        let mut sites = [Site::empty(1_000), Site::empty(2_000)];
+        if let Some(setup) = setup.filter(|setup| !setup.empty) {
+            let wait = setup.durability == Durability::Strict;
+            let settings = Settings { primary: true, wait, ..Settings::default() };
+            (sites[0].object, sites[0].running, sites[0].log) = (settings, settings, vec![u64::MAX]);
         }
-    }
-
-    fn empty(id: u64) -> Self {
-        Self::new(id, Settings { primary: false, wait: false })
+        Self { sites, management: [Management::Managed; 2], ledger: Ledger::default() }
     }
 }
 
 impl World {
+    /// Whether that copy runs as a primary.
+    pub fn takes_writes(&self, host: Host) -> bool {
+        let site = &self.database.sites[host];
+        self.database_runs(host) && site.running.primary && site.demoting_until.is_none()
+    }
+
     pub(crate) fn database_tick(&mut self) {
         let Some(setup) = self.plan.database else { return };
         self.push(self.now + TICK, Event::DatabaseTick);
         for host in 0..2 {
-            self.land_patches(host);
-            self.load_settings(host);
-            if self.database.sites[host].running.primary && !self.suffers(host, DatabaseFault::Down) {
-                self.replicate(host);
+            self.operate(host);
+            self.replicate(host);
+            if self.takes_writes(host) {
                 self.commit(host, setup);
             }
             self.coordinate(host, setup);
@@ -104,86 +74,64 @@ impl World {
     }
 
     pub(crate) fn begin_database_fault(&mut self, host: Host, what: DatabaseFault) {
-        if what == DatabaseFault::Rebuilt && self.is_healthy_primary(1 - host) {
-            self.database.sites[host] = Site::empty(self.now);
+        // Once a copy is chosen as the primary, only `force-lead` could make up for its loss.
+        let is_standby = !self.is_named_primary(host)
+            && self.role(host) != Some(Role::Leader)
+            && !self.database.sites[host].running.primary;
+        match what {
+            DatabaseFault::Rebuilt if self.is_healthy_primary(1 - host) => {
+                self.database.sites[host] = Site::empty(self.now);
+            }
+            DatabaseFault::LocalFailover if is_standby => {
+                let site = &mut self.database.sites[host];
+                site.log.truncate(site.log.len().saturating_sub(LOCAL_LAG).max(1));
+                (site.instance, site.pod) = (site.instance + 1, Pod::Gone);
+                self.database.sites[1 - host].confirmed = None;
+            }
+            DatabaseFault::Released => self.database.management[host] = Management::Releasing,
+            _ => {}
         }
     }
 
-    pub(super) fn observe(&self, host: Host) -> Observation {
+    pub(super) fn new_record(&self, host: Host) -> u64 {
+        self.now + host as u64
+    }
+
+    /// A demoted copy also serves its log.
+    pub(super) fn can_stream_from(&self, host: Host) -> bool {
+        self.database_runs(host)
+            && self.paths.open(0, 1)
+            && self.paths.open(1, 0)
+            && !self.either_suffers(DatabaseFault::Disconnected)
+    }
+
+    fn database_runs(&self, host: Host) -> bool {
         let site = &self.database.sites[host];
-        let stream =
-            site.confirmed.filter(|(_, at)| self.now < at + SENDER_TIMEOUT).map(|(flushed, _)| Replication {
-                written: site.log.len() as u64,
-                flushed: flushed as u64,
-                synchronous: site.running.wait,
-            });
-        let probe = match site.running.primary {
-            _ if self.suffers(host, DatabaseFault::Down) => Probe::Unknown,
-            true => Probe::Primary(stream),
-            false => Probe::Standby,
-        };
-        Observation { id: site.id, writes: site.writes, settings: site.object, probe }
-    }
-
-    fn land_patches(&mut self, host: Host) {
-        let (now, site) = (self.now, &mut self.database.sites[host]);
-        for patch in site.patches.extract_if(.., |patch| patch.arrives <= now) {
-            if self.hosts[host].api_up && patch.expects == (site.id, site.writes) {
-                (site.object, site.writes) = (patch.settings, site.writes + 1);
-            }
-        }
-    }
-
-    fn load_settings(&mut self, host: Host) {
-        let (now, Site { object, running: before, loading, .. }) = (self.now, &self.database.sites[host]);
-        let (object, before) = (*object, *before);
-        let Some((settings, role_at, wait_at)) = *loading else {
-            if object != before && self.hosts[host].api_up {
-                let most = ms(if self.suffers(host, DatabaseFault::SlowOperator) { 8_000 } else { 1_500 });
-                self.database.sites[host].loading =
-                    Some((object, now + self.draw(most), now + self.draw(most)));
-            }
-            return;
-        };
-        let site = &mut self.database.sites[host];
-        if now >= role_at && before.primary != settings.primary {
-            site.running.primary = settings.primary;
-            (site.answered, site.promoted, site.confirmed) = (site.log.len(), now, None);
-        }
-        if now >= wait_at {
-            site.running.wait = settings.wait;
-        }
-        let (name, running) = (self.hosts[host].spec.name, site.running);
-        site.loading.take_if(|_| running == settings);
-        if running != before {
-            self.log(format_args!("{name} database runs with {running:?}"));
-        }
+        site.has_pod() && !site.running.halt && !self.suffers(host, DatabaseFault::Down)
     }
 
     fn replicate(&mut self, from: Host) {
         let (now, to) = (self.now, 1 - from);
-        let is_connected = self.paths.open(0, 1)
-            && self.paths.open(1, 0)
-            && !self.either_suffers(DatabaseFault::Disconnected);
-        if !is_connected || self.suffers(to, DatabaseFault::Down) || self.database.sites[to].running.primary {
+        if self.database.sites[to].running.primary || !self.can_stream_from(from) || !self.database_runs(to) {
             return;
         }
         let is_slow = self.either_suffers(DatabaseFault::SlowReplication);
         let batch = if is_slow { usize::from(now.is_multiple_of(4 * TICK)) } else { 50 };
-        let may_rewind = self.is_healthy_primary(from);
-        let [primary, standby] = self.database.sites.get_disjoint_mut([from, to]).expect("two sites");
-        if primary.log.get(..standby.log.len()).is_some_and(|common| common.last() == standby.log.last()) {
-            standby.log.extend(primary.log[standby.log.len()..].iter().take(batch));
-            (primary.confirmed, standby.diverged_since) = (Some((standby.log.len(), now)), None);
-        } else if now >= *standby.diverged_since.get_or_insert(now) + REWIND && may_rewind {
-            let common = primary.log.iter().zip(&standby.log).take_while(|(a, b)| a == b).count();
-            standby.log.truncate(common);
+        let [source, standby] = self.database.sites.get_disjoint_mut([from, to]).expect("two sites");
+        if source.log.get(standby.log.len() - 1) == standby.log.last() {
+            standby.log.extend(source.log[standby.log.len()..].iter().take(batch));
+            (source.confirmed, standby.diverged_since) = (Some((standby.log.len(), now)), None);
+        } else if source.running.primary && now >= *standby.diverged_since.get_or_insert(now) + REWIND {
+            let common = source.log.iter().zip(&standby.log).take_while(|(a, b)| a == b).count();
+            if self.is_healthy_primary(from) {
+                self.database.sites[to].log.truncate(common);
+            }
         }
     }
 
     fn commit(&mut self, host: Host, setup: Setup) {
-        let site = &mut self.database.sites[host];
-        site.log.push(self.now + host as u64);
+        let (record, site) = (self.new_record(host), &mut self.database.sites[host]);
+        site.log.push(record);
         let safe =
             if site.running.wait { site.confirmed.map_or(0, |(flushed, _)| flushed) } else { site.log.len() };
         if safe > site.answered {

@@ -6,9 +6,12 @@ mod checks;
 mod daemon;
 mod engine;
 mod model;
+mod operator;
+mod site;
 
-use flagship_database::Durability;
+use flagship_types::Durability;
 
+pub(crate) use daemon::{Change, Task};
 pub(crate) use engine::Database;
 pub use model::Databases;
 
@@ -19,6 +22,8 @@ pub struct Setup {
     pub durability: Durability,
     /// The witness runs a release that does not know the in-sync set.
     pub old_witness: bool,
+    /// Both copies begin without data. Otherwise the first is a primary already.
+    pub empty: bool,
 }
 
 /// What goes wrong with one copy, until the fault ends.
@@ -36,4 +41,10 @@ pub enum DatabaseFault {
     LatePatches,
     /// As a standby of a working primary, it is replaced once by an empty copy.
     Rebuilt,
+    /// Patches are refused, no role changes, and deleted pods stay away.
+    OperatorDown,
+    /// As a standby, it fails over once to a local instance that is behind.
+    LocalFailover,
+    /// It is removed from its member's spec, permanently.
+    Released,
 }

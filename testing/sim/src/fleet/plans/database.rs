@@ -2,23 +2,26 @@
 
 use std::time::Duration;
 
-use flagship_database::Durability;
+use flagship_types::Durability::{Asynchronous, Strict, Synchronous};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64Mcg;
 
 use super::draft::Draft;
 use super::{Kind, by_weight, fleet, mixed, network, of_quorum, operator, process, replicas, vote};
 use crate::fleet::database::DatabaseFault::{
-    Disconnected, Down, LatePatches, Rebuilt, SlowOperator, SlowReplication,
+    Disconnected, Down, LatePatches, LocalFailover, OperatorDown, Rebuilt, Released, SlowOperator,
+    SlowReplication,
 };
 use crate::fleet::database::Setup;
 use crate::fleet::fault::{Back, Fault, Host, Plan};
 
-pub(crate) const KINDS: [Kind; 12] = [
+pub(crate) const KINDS: [Kind; 14] = [
     of_quorum("site", 3, 20, site),
     of_quorum("stale-standby", 3, 20, stale_standby),
     of_quorum("admission", 3, 30, admission),
     of_quorum("versions", 3, 1, versions),
+    of_quorum("move", 3, 30, disturbed_move),
+    of_quorum("release", 3, 10, release),
     of_quorum("partition", 3, 10, network::partition),
     of_quorum("lost", 3, 10, process::lost),
     of_quorum("freeze", 3, 10, process::freeze),
@@ -35,21 +38,69 @@ pub(crate) fn draw(seed: u64, name: Option<&str>) -> Plan {
     let any = by_weight(&mut rng, &KINDS);
     let kind = KINDS.into_iter().find(|kind| Some(kind.name) == name).unwrap_or(any);
     let mut hosts = fleet(&mut rng, 3);
-    vote(&mut rng, &mut hosts);
+    let durability = [Synchronous, Synchronous, Strict, Asynchronous][rng.random_range(0..4)];
+    if durability != Asynchronous || rng.random() {
+        vote(&mut rng, &mut hosts);
+    }
     hosts[2].witness = true;
     let plan = Plan::new(kind.name, hosts, network(&mut rng), Vec::new());
     let mut draft = Draft { plan, members: 3, rng };
-    let durability = if draft.chance(4) { Durability::Strict } else { Durability::Synchronous };
-    draft.plan.database = Some(Setup { durability, old_witness: draft.chance(4) });
     (kind.draw)(&mut draft);
     for _ in 0..draft.rng.random_range(1..=3) {
-        let what = [Down, Disconnected, SlowReplication, SlowOperator, LatePatches, Rebuilt]
-            [draft.rng.random_range(0..6)];
-        let (at, lasts, host) = (draft.ms(0, 30_000), draft.while_(), draft.rng.random_range(0..2));
-        draft.add(at, lasts, Fault::Database { host, what });
+        let at = draft.ms(0, 30_000);
+        disturb_copy(&mut draft, at);
     }
+    // An older witness cannot give the set back to a new primary that lost its status. That needs `force-lead`.
+    let loses_status = draft.plan.faults.iter().any(|timed| {
+        matches!(timed.fault, Fault::Crash { host: 0 | 1, back: Some(Back::Blank | Back::Behind), .. })
+    });
+    let old_witness = draft.chance(4) && !loses_status;
+    draft.plan.database = Some(Setup { durability, old_witness, empty: draft.chance(4) });
     draft.plan.faults.sort_by_key(|timed| timed.at);
     draft.plan
+}
+
+fn disturb_copy(draft: &mut Draft, at: Duration) {
+    let all = [
+        Down,
+        Disconnected,
+        SlowReplication,
+        SlowOperator,
+        LatePatches,
+        Rebuilt,
+        OperatorDown,
+        LocalFailover,
+    ];
+    let what = all[draft.rng.random_range(0..all.len())];
+    let (lasts, host) = (draft.while_(), draft.rng.random_range(0..2));
+    draft.add(at, lasts, Fault::Database { host, what });
+}
+
+/// Something happens to one site in the first 10 s.
+fn disturb_site(draft: &mut Draft) {
+    let (at, lasts, host) = (draft.ms(0, 10_000), draft.while_(), draft.rng.random_range(0..2));
+    match draft.rng.random_range(0..4) {
+        0 => draft.restart(at, lasts, host),
+        1 => power_off(draft, at, lasts, host),
+        2 => draft.add(at, lasts, Fault::Split { side: vec![host] }),
+        _ => draft.add(at, lasts, Fault::ApiDown { host }),
+    }
+}
+
+fn disturbed_move(draft: &mut Draft) {
+    draft.now(Duration::from_secs(1), Fault::Switchover { to: None });
+    let at = draft.ms(0, 8_000);
+    disturb_copy(draft, at);
+    disturb_site(draft);
+}
+
+/// The database is removed from one spec after the other.
+fn release(draft: &mut Draft) {
+    for host in 0..2 {
+        let at = draft.ms(0, 10_000);
+        draft.now(at, Fault::Database { host, what: Released });
+    }
+    disturb_site(draft);
 }
 
 /// The cluster loses power. Its database is back before its daemon.
