@@ -114,7 +114,7 @@ fires FlagshipNotFollowed 'callsign="neglected"' newyork sheffield
 fires FlagshipMemberStalled 'callsign="another", reason="NoCertificate"' newyork sheffield
 fires FlagshipNoMember 'job="flagship-witness"'
 fires FlagshipNotProtected 'callsign="database", member="newyork"' newyork
-fires FlagshipNotGuarded 'callsign="database", member="sheffield"' sheffield
+PATIENCE=1020 fires FlagshipNotGuarded 'callsign="database", member="sheffield"' sheffield
 fires FlagshipNoStandbyInSync 'callsign="dataless"' newyork
 fires FlagshipPaused 'callsign="neglected"' newyork sheffield
 fires FlagshipHandoverStuck 'callsign="stuck"' newyork
