@@ -18,6 +18,7 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
     };
     let with = |role: DatabaseRole| status.members.iter().find(|member| member.role == role.as_str());
     let in_sync = |role| with(role).filter(|member| member.in_sync);
+    let streams = status.members.iter().any(|member| member.lag_bytes.is_some());
     let (reason, message) = match (in_sync(DatabaseRole::Primary), in_sync(DatabaseRole::Standby)) {
         _ if !status.problems.is_empty() => ("DatabaseProblem", clauses(&status.problems, MAX_PROBLEMS)),
         _ if snapshot.config.in_sync.is_none() => ("DatabaseNotAdopted", format!(
@@ -32,6 +33,8 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
             let message = format!("{} has every acknowledged commit", standby.name);
             return Some(Condition::new(which, true, "StandbyInSync", message));
         }
+        _ if status.durability == Durability::Asynchronous && view.leads() && !streams => ("NotStreaming", format!(
+            "the other copy does not receive the primary's changes: {}", roles(status))),
         _ if status.durability == Durability::Asynchronous => (ASYNCHRONOUS,
             "commits do not wait for the other cluster: a planned move loses nothing, but a failover needs flagship fleet force-lead".into()),
         _ => {

@@ -100,8 +100,10 @@ impl Session {
                 self.show(Some(member), object.metadata.generation);
                 self.flush().await;
             }
-            if let Err(error) = annotations::remove(&self.api, &self.caller, object, annotation.key).await {
-                // The watch shows the object again, and it is tried again.
+            // Storing the answer causes a conflict. The watch then shows the object again, and this is retried.
+            if let Err(error) = annotations::remove(&self.api, &self.caller, object, annotation.key).await
+                && !error.is_conflict()
+            {
                 warn!(key = annotation.key, %error, "cannot remove the command annotation yet; retrying");
             }
         }

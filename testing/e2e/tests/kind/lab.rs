@@ -284,12 +284,17 @@ fn ready(conditions: &Value) -> bool {
 
 /// Drops what goes from any of these addresses to any of those.
 pub(crate) async fn drop_packets(from: &[Ipv4Addr], to: &[Ipv4Addr]) -> Result<()> {
+    drop_matching(from, to, &[]).await
+}
+
+/// The same, with further iptables matches.
+pub(crate) async fn drop_matching(from: &[Ipv4Addr], to: &[Ipv4Addr], matches: &[&str]) -> Result<()> {
     let list =
         |addresses: &[Ipv4Addr]| addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let (from, to) = (list(from), list(to));
     let rule =
         ["-I", "DOCKER-USER", "-s", &from, "-d", &to, "-m", "comment", "--comment", RULE, "-j", "DROP"];
-    run("iptables", &rule).await.map(drop)
+    run("iptables", &[&rule, matches].concat()).await.map(drop)
 }
 
 /// Removes all our rules in one transaction, so a partition ends on time.

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::commits::{self, Primary};
 use super::fleet::{Fleet, flagship};
-use super::health::{eventually, recover, settle};
+use super::health::{FOLLOWED, eventually, recover, settle};
 use super::timeline::{Step, now};
 use super::{Results, moves};
 use crate::fault::{pause, stop};
@@ -25,6 +25,8 @@ pub(super) enum Fault {
     Cut,
     Paused,
     CutWithoutOperator,
+    /// Replication continues.
+    DaemonsCut,
 }
 
 pub(super) async fn failover(fleet: &Fleet, fault: Fault) -> Result<String> {
@@ -34,6 +36,11 @@ pub(super) async fn failover(fleet: &Fleet, fault: Fault) -> Result<String> {
         Fault::Killed => stop(old.site.node_names()).await?,
         Fault::Paused => pause(old.site.node_names()).await?,
         Fault::Cut => fleet.cut(old).await?,
+        Fault::DaemonsCut => {
+            for port in ["--sport", "--dport"] {
+                fleet.cut_matching(old, &["-p", "tcp", port, "9990"]).await?;
+            }
+        }
         Fault::CutWithoutOperator => {
             old.scale_operator(0).await?;
             fleet.cut(old).await?;
@@ -50,6 +57,10 @@ pub(super) async fn failover(fleet: &Fleet, fault: Fault) -> Result<String> {
     let mended = now();
     fleet.mend().await?;
     let (how, took) = (recover(fleet).await?, now() - mended);
+    ensure!(
+        fault != Fault::DaemonsCut || how == FOLLOWED,
+        "the old primary diverged although replication worked"
+    );
     let audit = commits::verify(fleet, start, Primary::Moved).await?;
     Ok(format!("{halted}{audit}; {} {how}, in sync {took:.0} s after its return", old.site.name))
 }

@@ -85,11 +85,15 @@ impl Fleet {
 
     /// Cuts a member off from the other one and the witness.
     pub(super) async fn cut(&self, member: &Member) -> Result<()> {
+        self.cut_matching(member, &[]).await
+    }
+
+    pub(super) async fn cut_matching(&self, member: &Member, matches: &[&str]) -> Result<()> {
         let own = member.site.addresses();
         let all = self.members.iter().flat_map(|member| member.site.addresses()).chain([witness::ADDRESS]);
         let others: Vec<_> = all.filter(|address| !own.contains(address)).collect();
-        lab::drop_packets(&own, &others).await?;
-        lab::drop_packets(&others, &own).await
+        lab::drop_matching(&own, &others, matches).await?;
+        lab::drop_matching(&others, &own, matches).await
     }
 
     pub(super) async fn flagship(&self, args: &[&str]) -> Result<()> {

@@ -12,6 +12,7 @@ use crate::pods::Pod;
 use crate::tell;
 
 /// Long enough for the operator to add instances.
+pub(super) const FOLLOWED: &str = "followed by itself";
 const LIMIT: Duration = Duration::from_secs(240);
 const POLL: Duration = Duration::from_millis(500);
 const REPORT: Duration = Duration::from_secs(30);
@@ -39,7 +40,7 @@ pub(super) async fn recover(fleet: &Fleet) -> Result<&'static str> {
         }
         check(fleet).await.map(|_| None)
     });
-    let Some(name) = diverged.await? else { return Ok("followed by itself") };
+    let Some(name) = diverged.await? else { return Ok(FOLLOWED) };
     fleet.flagship(&["database", "rewind", name, "--yes"]).await?;
     settle(fleet).await.map(|_| "rewound")
 }

@@ -33,7 +33,7 @@ enum Case {
 }
 
 /// Each with its default number of runs.
-const CASES: [(&str, Case, usize); 13] = [
+const CASES: [(&str, Case, usize); 14] = [
     ("switchovers", Case::Switchover, 20),
     ("killed", Case::Failover(Fault::Killed), 3),
     ("cut", Case::Failover(Fault::Cut), 3),
@@ -43,6 +43,7 @@ const CASES: [(&str, Case, usize); 13] = [
     ("asynchronous", Case::Asynchronous, 1),
     ("strict", Case::Strict, 1),
     ("operator-down", Case::Failover(Fault::CutWithoutOperator), 1),
+    ("daemons-cut", Case::Failover(Fault::DaemonsCut), 1),
     ("rebuild", Case::Rebuild, 1),
     ("guard", Case::Guard, 1),
     ("adopt", Case::Adopt, 1),

@@ -13,7 +13,15 @@ pub(super) async fn rebuild(fleet: &Fleet) -> Result<String> {
     let start = settle(fleet).await?;
     let uid = async || start.standby.cluster().await.map(|mut cluster| cluster["metadata"]["uid"].take());
     let before = uid().await?;
-    fleet.flagship(&["database", "rebuild", start.standby.site.name, "--yes"]).await?;
+    let rebuild =
+        async |member: &Member| fleet.flagship(&["database", "rebuild", member.site.name, "--yes"]).await;
+    for member in &fleet.members {
+        ensure!(rebuild(member).await.is_err(), "a copy that is in sync was rebuilt");
+    }
+    fleet.edit(&json!({"database": {"durability": "Asynchronous"}})).await?;
+    settle(fleet).await?;
+    rebuild(start.standby).await?;
+    fleet.restore().await?;
     eventually(async || {
         ensure!(uid().await? != before, "the Cluster was not replaced");
         Ok(())
