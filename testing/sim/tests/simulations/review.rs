@@ -416,8 +416,13 @@ mod planted {
         Missing(&'static str),
     }
 
-    const NOTHING: Record =
-        Record { timeline: false, digest: false, planted: None, planted_in_membership: None };
+    const NOTHING: Record = Record {
+        timeline: false,
+        digest: false,
+        planted: None,
+        planted_in_membership: None,
+        planted_in_database: None,
+    };
 
     fn of(bug: Of) -> Record {
         Record { planted: Some(bug), ..NOTHING }
