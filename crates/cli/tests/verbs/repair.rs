@@ -95,7 +95,7 @@ async fn a_refused_repair_writes_nothing() {
         ("not a running primary", |a, _| probe(a)["mightBeUnavailableMaskedError"] = json!("x")),
         ("not a running primary", |a, _| object(a)["spec"]["replica"]["primary"] = json!("sheffield")),
         ("not a running primary", |a, _| {
-            object(a)["metadata"]["deletionTimestamp"] = json!("2026-03-01T03:00:00Z")
+            object(a)["metadata"]["deletionTimestamp"] = json!("2026-03-01T03:00:00Z");
         }),
         ("not the primary on record", |a, _| object(a)["metadata"]["uid"] = json!("new")),
         ("not the primary on record", |a, _| object(a)["status"]["systemID"] = json!("43")),
@@ -105,7 +105,7 @@ async fn a_refused_repair_writes_nothing() {
         ("does not exist", |_, b| drop(b.others.remove(OBJECT))),
         ("permission to get pods/proxy", |_, b| b.forbidden.push(PROBE)),
         ("part of the payload", |_, b| {
-            object(b)["metadata"]["labels"][flagship_k8s_api::MULTICLUSTER_LABEL] = json!("x")
+            object(b)["metadata"]["labels"][flagship_k8s_api::MULTICLUSTER_LABEL] = json!("x");
         }),
         ("managed by the fleet", |_, b| {
             object(b)["metadata"]["annotations"]["kube-vip.io/database"] =
@@ -170,7 +170,7 @@ async fn a_rebuild_stops_at_the_step_that_fails() {
         ("halt", 200, "try halt lift", "not a running primary", |a, _| drop(a.others.remove(PROBE))),
         ("halt", 200, "try halt lift", "was replaced", |_, b| object(b)["metadata"]["uid"] = json!("new")),
         ("halt", 200, "try halt lift", "not confirmed the halt", |_, b| {
-            probe(b)["mightBeUnavailableMaskedError"] = Value::Null
+            probe(b)["mightBeUnavailableMaskedError"] = Value::Null;
         }),
         ("delete", 403, "try halt delete lift", "cannot delete", |_, _| {}),
         ("delete", 200, "try halt delete", "still present: PVC db-1", |_, b| {
@@ -180,7 +180,7 @@ async fn a_rebuild_stops_at_the_step_that_fails() {
         }),
         ("create", 403, "try halt delete create", "pg_basebackup", |_, _| {}),
         ("create", 201, "try halt delete create", "may still catch up", |a, _| {
-            status(a)["database"]["members"][1]["inSync"] = json!(false)
+            status(a)["database"]["members"][1]["inSync"] = json!(false);
         }),
     ];
     for (at, code, written, words, change) in cases {
