@@ -117,6 +117,7 @@ fn multiclusters(spec: &Value) -> Vec<(String, Value)> {
         vary(field, &base, &format!("/spec/{key}"), &mut cases);
     }
     let remote = with(base.clone(), "/spec/apply", Some(json!({"kubeConfig": {"secretRef": {"name": "a"}}})));
+    let database = json!({"preset": "cloudnative-pg", "name": "db", "durability": "Asynchronous"});
     for (object, path, value) in [
         (&base, "/apiVersion", json!("kube-vip.io/v1")),
         (&base, "/apiVersion", json!("kubevip.io/v1alpha1")),
@@ -140,6 +141,8 @@ fn multiclusters(spec: &Value) -> Vec<(String, Value)> {
         (&base, "/spec/election", json!({"mode": "Quorum", "voters": ["east"]})),
         (&base, "/spec/election", json!({"mode": "Quorum", "voters": ["east"], "guard": true})),
         (&base, "/spec/election", json!({"mode": "Availability", "guard": true})),
+        (&base, "/spec/database", database.clone()),
+        (&remote, "/spec/database", database),
         (&remote, "/spec/follow", json!([{"service": "a"}])),
         (&remote, "/spec/follow", json!([{"service": "a", "addresses": {"east": "a"}}])),
         (&remote, "/spec/follow", json!([{"service": "a", "addresses": {"east": "a"}, "local": "b"}])),
