@@ -15,6 +15,8 @@ pub(crate) struct Outlook {
     pub(crate) verdict: String,
     /// What to do; `None`: somebody would take over.
     pub(crate) remedy: Option<String>,
+    /// The spec rules out an automatic failover, but a planned move would work.
+    pub(crate) is_manual: bool,
     /// Who would take over.
     pub(crate) successor: Option<String>,
     /// Who could not take over.
@@ -29,6 +31,7 @@ pub(crate) fn outlook<'a>(
     let bleak = |verdict: String, remedy: &str| Outlook {
         verdict,
         remedy: Some(remedy.into()),
+        is_manual: false,
         successor: None,
         unfit: Vec::new(),
     };
@@ -83,6 +86,7 @@ pub(crate) fn outlook<'a>(
     // The leader calls a member fit if a planned move would work, which needs less than a failover.
     if let Some(database) = &fleet.database {
         let is_in_sync = |name: &String| name != leader && database.is_in_sync(name) == Some(true);
+        let is_manual = database.durability == Durability::Asynchronous && !fit.is_empty();
         fit.retain(is_in_sync);
         if !database.members.iter().any(|copy| is_in_sync(&copy.member)) {
             let verdict = format!(
@@ -94,7 +98,7 @@ pub(crate) fn outlook<'a>(
                 }
                 _ => "see the state of each copy: flagship status",
             };
-            return Outlook { unfit, ..bleak(verdict, remedy) };
+            return Outlook { unfit, is_manual, ..bleak(verdict, remedy) };
         }
     }
     if !fit.is_empty()
@@ -137,7 +141,7 @@ pub(crate) fn outlook<'a>(
         ),
     };
     let successor = fit.first().filter(|_| remedy.is_none()).cloned();
-    Outlook { verdict: format!("if {leader} failed now, {what}"), remedy, successor, unfit }
+    Outlook { verdict: format!("if {leader} failed now, {what}"), remedy, is_manual: false, successor, unfit }
 }
 
 /// In mode Quorum only a member that fences is promoted beside such a payload (E120).

@@ -72,13 +72,14 @@ fn fleet(view: &FleetView, members: &[&Located]) -> Vec<Finding> {
             .filter_map(|one| Some((&one.object.spec, one.object.status.as_ref()?)))
             .max_by_key(|(_, status)| status.leading)
     };
-    let Outlook { verdict, remedy, unfit, .. } = outlook(view, found);
+    let Outlook { verdict, remedy, is_manual, unfit, .. } = outlook(view, found);
     findings.extend(unfit.iter().map(|unfit| {
         let message = said(&format!("a standby cannot take over: {}", unfit.seen));
         Finding::warn(Topic::Failover, message, "see why: flagship explain")
     }));
     findings.push(match remedy {
         None => Finding::ok(Topic::Failover, said(&verdict)),
+        Some(remedy) if is_manual => Finding::warn(Topic::Failover, said(&verdict), remedy),
         Some(remedy) => Finding::fail(Topic::Failover, said(&verdict), remedy),
     });
     findings

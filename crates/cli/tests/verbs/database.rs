@@ -148,6 +148,19 @@ async fn a_missing_standby_is_trouble_unless_that_was_chosen() {
 }
 
 #[tokio::test]
+async fn asynchronous_durability_is_a_warning_and_allows_a_drill() {
+    for (durability, is_refused) in [("Synchronous", true), ("Asynchronous", false)] {
+        let fleet = fleet(|leader, _| status(leader)["database"]["durability"] = json!(durability)).await;
+        let (_, said) = run(&fleet, "drill --dry-run").await;
+        assert_eq!(said.contains("drill not started: if newyork failed"), is_refused, "{said}");
+        let report: Value = serde_json::from_str(&run(&fleet, "check -o json").await.1).unwrap();
+        let mut findings = report["findings"].as_array().unwrap().iter().map(Value::to_string);
+        let verdict = findings.find(|one| one.contains("no other copy")).unwrap();
+        assert_eq!(verdict.contains(r#""fail""#), is_refused, "{verdict}");
+    }
+}
+
+#[tokio::test]
 async fn forcing_a_leader_waits_for_the_new_set() {
     let fleet = fleet(|leader, _| set(leader)["successor"] = set(leader)["primary"].clone()).await;
     let force = "fleet force-lead --to newyork --above-term 3 --i-have-stopped --reason x --timeout 0s";

@@ -36,9 +36,9 @@ impl<'a> Plan<'a> {
             return Err(refusal(Exit::Unreachable, &format!("{context} is unreachable: {reason}")));
         }
         let home = scene.leader()?;
-        let Outlook { verdict, remedy, unfit, .. } =
+        let Outlook { verdict, remedy, is_manual, unfit, .. } =
             outlook(&scene.view, |name| scene.find(name).map(|one| (&one.spec, &one.status)));
-        if let Some(remedy) = remedy {
+        if let Some(remedy) = remedy.filter(|_| !is_manual) {
             let unfit = unfit.into_iter().map(|one| one.why);
             let clauses: Vec<_> = [verdict].into_iter().chain(unfit).chain([remedy]).collect();
             return Err(refusal(Exit::Failure, &clauses.join("; ")));
