@@ -1,5 +1,7 @@
 //! What a member sees of its copy.
 
+use flagship_types::InSyncSet;
+
 /// The part of the database object that Flagship writes. Each setting takes effect later, and independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settings {
@@ -11,6 +13,14 @@ pub struct Settings {
     pub halt: bool,
     /// Its promotion waits for the log up to the set's token.
     pub token: bool,
+}
+
+impl Settings {
+    /// Whether the voters may promote the other copy in place of this primary. `set` may be a proposal that they never
+    /// received, but `wait` stays until the standby's removal is committed (E156).
+    pub fn may_be_replaced(self, set: &InSyncSet) -> bool {
+        set.standby.is_some() || self.wait
+    }
 }
 
 /// The database object, and a probe that was made after reading it. The default is an object that has not been read.
@@ -91,6 +101,11 @@ impl Observation {
     /// The stream to the other copy.
     pub fn replication(&self) -> Option<Replication> {
         if let Probe::Primary(replication) = self.probe { replication } else { None }
+    }
+
+    /// An object that cannot be read says nothing about a primary that may be serving.
+    pub(crate) fn is_read(&self) -> bool {
+        self.id != 0 || self.probe == Probe::Missing
     }
 
     pub(crate) fn takes_writes(&self) -> bool {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use flagship_k8s_api::Durability;
 use flagship_node::{Directive, Snapshot, State, Unfit};
 use flagship_types::Role;
 use jiff::Timestamp;
@@ -24,6 +25,8 @@ const SUCCESSOR_WAIT: Duration = Duration::from_secs(3);
 const HOLD_PATIENCE: Duration = Duration::from_secs(60);
 /// How long a removal waits for a move of the database.
 const PROMOTION_WAIT: Duration = Duration::from_secs(180);
+/// How long it waits for the standby to become ready, or to leave the in-sync set.
+const STANDBY_WAIT: Duration = Duration::from_secs(30);
 
 /// Why a member gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,12 +103,23 @@ fn has_heirs(snapshot: &Snapshot) -> bool {
         .any(|member| member.name != snapshot.member && member.linked && member.state == State::Alive)
 }
 
-/// Whether the other copy of the database is being demoted for this member. If it left now, neither would be the primary.
-pub(crate) fn owes_promotion(snapshot: &Snapshot, deleted: Option<&Time>) -> bool {
-    let Some(set) = &snapshot.config.in_sync else { return false };
+/// Whether a member whose MultiCluster was deleted at that time has to stay for its database.
+pub(crate) fn stays_for_database(snapshot: &Snapshot, progress: &Progress, deleted: Option<&Time>) -> bool {
+    let (Some(set), Some(deleted)) = (&snapshot.config.in_sync, deleted) else { return false };
+    let waited = Timestamp::now().duration_since(deleted.0).unsigned_abs();
+    // The other copy is being demoted for this one. Neither would be the primary.
     let next = set.successor.as_ref().or(set.token.as_ref().map(|_| &set.primary));
-    next.is_some_and(|copy| copy.member == snapshot.member)
-        && deleted.is_some_and(|at| Timestamp::now().duration_since(at.0).unsigned_abs() < PROMOTION_WAIT)
+    let owes_promotion = next.is_some_and(|copy| copy.member == snapshot.member);
+    // Nobody would remove the synchronous setting when the other copy goes away.
+    let has_successor = snapshot.members.iter().any(|other| {
+        set.standby.as_ref().is_some_and(|copy| copy.member == other.name)
+            && other.linked
+            && other.unfit.is_none()
+    });
+    let is_synchronous = progress.database.as_ref().is_some_and(|one| one.durability != Durability::Strict);
+    let could_hang =
+        snapshot.role == Role::Leader && progress.commits_wait && is_synchronous && !has_successor;
+    (owes_promotion && waited < PROMOTION_WAIT) || (could_hang && waited < STANDBY_WAIT)
 }
 
 /// Whether somebody could take over right now.
@@ -199,11 +213,11 @@ mod tests {
             Some(copy(snapshot.member.clone())),
         );
         snapshot.config.in_sync = Some(Box::new(set.clone()));
-        assert!(!owes_promotion(&snapshot, Some(&now)));
+        assert!(!stays_for_database(&snapshot, &done(), Some(&now)));
         set.successor.clone_from(&set.standby);
         snapshot.config.in_sync = Some(Box::new(set));
-        assert!(owes_promotion(&snapshot, Some(&now)));
-        assert!(!owes_promotion(&snapshot, Some(&Time(now.0 - PROMOTION_WAIT * 2))));
+        assert!(stays_for_database(&snapshot, &done(), Some(&now)));
+        assert!(!stays_for_database(&snapshot, &done(), Some(&Time(now.0 - PROMOTION_WAIT * 2))));
     }
 
     #[test]
@@ -223,5 +237,23 @@ mod tests {
         other.health.payload_valid = true;
         snapshot.members.push(other);
         assert!(can_hand_over(&snapshot));
+    }
+
+    #[test]
+    fn a_leader_without_a_successor_stays_until_commits_no_longer_wait() {
+        let copy = |member: &str| flagship_types::DatabaseCopy { member: member.parse().unwrap(), id: 1 };
+        let mut snapshot =
+            Snapshot { role: Role::Leader, members: vec![peer("sheffield", State::Alive)], ..standby() };
+        let set = flagship_types::InSyncSet::new(copy("newyork"), Some(copy("sheffield")));
+        snapshot.config.in_sync = Some(Box::new(set));
+        let stays = |snapshot: &Snapshot, commits_wait, age| {
+            let progress = Progress { database: Some(Box::default()), commits_wait, ..done() };
+            stays_for_database(snapshot, &progress, Some(&Time(Timestamp::now() - age)))
+        };
+        assert!(!stays(&snapshot, true, Duration::ZERO));
+        snapshot.members[0].unfit = Some(Unfit::NoCandidate);
+        assert!(stays(&snapshot, true, Duration::ZERO));
+        assert!(!stays(&snapshot, false, Duration::ZERO));
+        assert!(!stays(&snapshot, true, STANDBY_WAIT * 2));
     }
 }

@@ -23,7 +23,7 @@ use crate::daemon::ports::Probe;
 use crate::daemon::tasks::{AbortOnDrop, tell};
 use crate::member::advertised::Advertised;
 use crate::member::cannot_join;
-use crate::member::departure::{Departure, Why, can_hand_over, owes_promotion};
+use crate::member::departure::{Departure, Why, can_hand_over, stays_for_database};
 use crate::member::ends::End;
 use crate::member::gate_timeout::GateTimer;
 use crate::member::leave::{CANNOT_ORPHAN, Removal, removal};
@@ -305,8 +305,8 @@ impl Session {
             // Decided once: what the others do meanwhile does not change what was begun.
             return None;
         }
-        if owes_promotion(&member.node.snapshot(), self.object.borrow().metadata.deletion_timestamp.as_ref())
-        {
+        let deleted = self.object.borrow().metadata.deletion_timestamp.clone();
+        if stays_for_database(&member.node.snapshot(), &member.progress.borrow(), deleted.as_ref()) {
             return None;
         }
         let policy = self.object.borrow().spec.apply.deletion_policy.unwrap_or(DeletionPolicy::Delete);

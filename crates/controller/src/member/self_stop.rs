@@ -58,7 +58,9 @@ impl Session {
             let because = "this daemon cannot join its fleet, so its leader lease is not being renewed";
             self.self_stop(because).await?;
             // The first search by label was cut short if it was slow. With an empty inventory it is not.
-            self.self_stop(because).await
+            self.self_stop(because).await?;
+            let status = self.stored().await.map_err(|error| error.to_string())?;
+            Ok::<_, String>(self.halt_database(&status).await)
         };
         let stopped = tokio::select! {
             biased;
@@ -66,7 +68,8 @@ impl Session {
             stopped = Box::pin(stop) => stopped,
         };
         match stopped {
-            Ok(()) => {
+            Ok(false) => self.wait(time.min(ROUND)).await,
+            Ok(true) => {
                 self.without_node_since = None;
                 self.wait(time).await
             }
@@ -175,20 +178,20 @@ impl Session {
         Ok(())
     }
 
-    /// A failure does not hold up the stop: this primary cannot commit once its standby is promoted (E161).
+    /// Returns false if it has to be retried. That does not delay the payload's stop or a shutdown: this primary cannot
+    /// commit once its standby is promoted (E161).
     pub(crate) fn halt_database<'a>(
         &self,
         status: &'a MultiClusterStatus,
-    ) -> futures::future::BoxFuture<'a, ()> {
+    ) -> futures::future::BoxFuture<'a, bool> {
         let (client, caller) =
             (self.payload_cluster().client().clone(), Caller::new(self.context.observer.clone()));
         let api = DatabaseApi { client, caller, namespace: self.identity.namespace.clone() };
         let (member, permits) =
             (self.identity.member.clone(), DeletePermits::removal(self.replica_lease.clone()));
         Box::pin(async move {
-            if let Err(error) = api.halt_unleased(status, member.as_str(), &permits).await {
-                warn!(error, "cannot halt the database");
-            }
+            let halted = api.halt_unleased(status, member.as_str(), &permits).await;
+            halted.inspect_err(|error| warn!(error, "cannot halt the database")).is_ok()
         })
     }
 

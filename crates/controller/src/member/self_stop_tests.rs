@@ -26,6 +26,8 @@ pub(crate) struct Server {
     workload: Maps,
     /// The grace that was asked for with each deletion of a pod, in seconds.
     graces: Arc<Mutex<Vec<Value>>>,
+    /// A database object, and then each patch of it.
+    database: Arc<Mutex<Vec<Value>>>,
     refuses: Arc<Mutex<Option<Refuses>>>,
 }
 
@@ -132,6 +134,14 @@ impl Server {
         };
         if refused {
             return refusal(500, "InternalError");
+        }
+        if path.ends_with("/clusters/db") {
+            let mut versions = self.database.lock().unwrap();
+            versions.extend((method == "PATCH").then_some(body));
+            return match versions.get(6) {
+                None if method == "PATCH" => refusal(500, "InternalError"),
+                accepted => (200, accepted.unwrap_or(&versions[0]).clone()),
+            };
         }
         if path.starts_with(SETS) || path.starts_with(PODS) {
             return self.run(method, path, &body);
@@ -400,4 +410,42 @@ fn a_lease_that_cannot_be_read_is_one() {
     assert_eq!(of(leaves), grace(4), "what it was does not say what it is");
     let long = promised(json!({"configuration": config("Quorum", "9999999999h")})).unwrap();
     assert!(long.patience() <= FleetConfig::LONGEST);
+}
+
+/// The stored set has no standby. Returns the role patches, of which the webhook refuses the first five.
+async fn patches_of_an_unleased_primary(wait_for_standby: bool) -> (Vec<Value>, Server) {
+    use flagship_database::{Names, Preset, Settings};
+
+    let server = Server::after_a_lead("Quorum");
+    let set =
+        json!({"primary": {"member": "newyork", "id": "1"}, "identity": "1", "fork": "0", "aloneSince": "0"});
+    let status = json!({"callsign": "shop", "configuration": {"inSync": set},
+        "database": {"name": "db", "preset": "cloudnative-pg"}});
+    json_patch::merge(&mut server.status.lock().unwrap(), &status);
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db-1", "uid": "uid of db-1"}});
+    server.workload.lock().unwrap().insert(format!("{PODS}/db-1"), pod);
+    let peer = Some("sheffield".into());
+    let names = Names { fleet: "shop".into(), name: "db".into(), member: "newyork".into(), peer };
+    let site = Preset::built_in("cloudnative-pg").unwrap().site(names, Default::default()).unwrap();
+    let settings = Settings { primary: true, wait: wait_for_standby, ..Settings::default() };
+    *server.database.lock().unwrap() = vec![site.role_patch(&json!({}), settings, None)];
+    wait(&mut bench(&server).await, Duration::from_secs(30)).await;
+    assert!(!server.runs());
+    let patches = server.database.lock().unwrap().split_off(1);
+    (patches, server)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_whose_standby_may_still_be_in_the_set_is_halted_with_retries() {
+    let (patches, server) = patches_of_an_unleased_primary(true).await;
+    let [_, _, _, _, _, accepted] = patches.as_slice() else { panic!("{patches:?}") };
+    assert_eq!(accepted["metadata"]["annotations"]["cnpg.io/fencedInstances"], r#"["*"]"#);
+    assert_eq!(accepted["spec"]["postgresql"]["synchronous"]["number"], 1);
+    assert_eq!(*server.graces.lock().unwrap(), [3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_nobody_can_replace_keeps_running() {
+    let (patches, server) = patches_of_an_unleased_primary(false).await;
+    assert!(patches.is_empty() && server.graces.lock().unwrap().is_empty());
 }

@@ -134,9 +134,11 @@ impl Session {
         let (cluster, owner) = (self.payload_cluster(), self.identity.owner());
         // Known objects first: a slow or refused list must not delay them.
         let known = clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods);
-        futures::join!(known, self.halt_database(status)).0?;
+        let (cleared, is_halted) = futures::join!(known, self.halt_database(status));
+        cleared?;
         let (found, _) = self.discover(status).await.map_err(|error| error.to_string())?;
         tracker.send_modify(|progress| progress.inventory.unite(&found));
-        clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods).await
+        clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods).await?;
+        if is_halted { Ok(()) } else { Err("its database has not been halted".into()) }
     }
 }

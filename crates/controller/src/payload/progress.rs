@@ -91,6 +91,8 @@ pub(crate) struct Progress {
     pub guard: Option<GuardReport>,
     /// `None`: no database is managed.
     pub database: Option<Box<DatabaseStatus>>,
+    /// It is the primary, and is set to wait for the other copy.
+    pub commits_wait: bool,
     /// Whether all of it is ready.
     pub ready: bool,
     /// Which objects are not ready, for people.

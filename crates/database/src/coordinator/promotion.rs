@@ -16,10 +16,8 @@ const TOKEN_TIMEOUT: Duration = Duration::from_secs(30);
 impl Coordinator {
     pub(super) fn track_promotion(&mut self, view: &DatabaseView, seen: &Observation, now: Instant) {
         let led = view.in_sync.as_ref().filter(|_| matches!(view.duty, DatabaseDuty::Lead { .. }));
-        // An object that cannot be read says nothing about a primary that may be serving.
-        let is_read = seen.id != 0 || seen.probe == Probe::Missing;
         let is_unpromoted = |set: &InSyncSet| match set.primary.member == self.me {
-            true => is_read && !self.is_own(&set.primary, set, seen),
+            true => seen.is_read() && !self.is_own(&set.primary, set, seen),
             false => self.policy.may_promote,
         };
         self.timers.unpromoted.track(led.is_some_and(is_unpromoted), now);
@@ -56,11 +54,10 @@ impl Coordinator {
 
     pub(super) fn promote(&self, view: &DatabaseView, set: &InSyncSet, seen: &Observation) -> Option<Action> {
         if !set.eligible().any(|copy| self.is_own(copy, set, seen)) {
-            let is_read = seen.id != 0 || seen.probe == Probe::Missing;
             // The other member's primary may be halted, and only the set lets it lead and start again.
             let is_needed = set.primary.member != self.me
                 && view.peer.as_ref().is_none_or(|(peer, report)| set.primary.is(peer, *report));
-            return (self.policy.release && is_read && !is_needed).then_some(Action::Propose(None));
+            return (self.policy.release && seen.is_read() && !is_needed).then_some(Action::Propose(None));
         }
         let wait = self.policy.durability == Durability::Strict;
         let promoted = Settings { primary: true, wait, halt: false, token: set.token.is_some() };

@@ -37,13 +37,16 @@ impl Site {
 
     /// What the user has to change in the object.
     pub fn problems(&self, object: &Value) -> Vec<String> {
-        let (mut all, field) = (self.adoption_problems(object), &self.schema.role.field);
+        self.adoption_problems(object).into_iter().chain(self.role_conflict(object)).collect()
+    }
+
+    fn role_conflict(&self, object: &Value) -> Option<String> {
+        let remedy = other_owner(object, &self.schema.role.field, &ONE_TIME_MANAGERS)?;
         let when = match self.schema.role.primary.holds(object) {
             true => ". Removing only that field can demote this primary, so remove the whole block around it",
             false => "",
         };
-        all.extend(other_owner(object, field, &ONE_TIME_MANAGERS).map(|remedy| remedy + when));
-        all
+        Some(remedy + when)
     }
 
     /// Why the object, if deleted and created again, would not copy the other member's data.
@@ -99,6 +102,7 @@ impl Site {
         };
         let token =
             schema.token.as_ref().map(|token| &token.from).filter(is_new).and_then(|from| from.text(object));
+        let adoptable = self.names.peer.is_some() && self.adoption_problems(object).is_empty();
         Observation {
             id: hash(uid),
             instance: hash(&json!([uid, self.local_instance(object)])),
@@ -112,8 +116,8 @@ impl Site {
             token: token.filter(|token| token.len() <= InSyncSet::MAX_TOKEN_BYTES).map(Into::into),
             changing: schema.role.changing.as_ref().is_some_and(|check| check.holds(object)),
             founding,
-            fit: self.names.peer.is_some() && self.problems(object).is_empty(),
-            adoptable: self.names.peer.is_some() && self.adoption_problems(object).is_empty(),
+            fit: adoptable && self.role_conflict(object).is_none(),
+            adoptable,
             writable: false,
             restart_pending: schema
                 .probe

@@ -368,9 +368,9 @@ impl Cluster {
         body
     }
 
-    /// Waits for leave to write and checks that it has not lapsed. Call it right before the request; the answer is how
+    /// Waits for a permit and checks that it has not expired. Call it right before the request; the answer is how
     /// long that may take.
-    pub(crate) async fn permitted(
+    pub async fn permitted(
         permits: &dyn Permits,
         purpose: Purpose,
         term: Option<Term>,

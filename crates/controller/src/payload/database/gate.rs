@@ -6,7 +6,7 @@ use flagship_node::{Command, ElectionInput};
 use flagship_types::Term;
 use tokio::sync::watch;
 
-use crate::daemon::tasks::{amend, until};
+use crate::daemon::tasks::{tell, until};
 use crate::payload::progress::Target;
 use crate::payload::step::Steps;
 
@@ -31,7 +31,7 @@ impl Steps {
     /// Lets the promotion begin, and waits for it. A payload that already runs does not depend on the probe.
     pub(crate) async fn promote_database(&self, term: Term, resumed: bool, target: &Target) {
         let change = Change::Promotion(term);
-        amend(&self.database.allowed, |allowed| *allowed = Some(change));
+        tell(&self.database.allowed, Some(change));
         let has_started = self.database.started.load(Ordering::Relaxed) == term.0;
         let runs = (resumed || has_started) && !self.tracker.borrow().inventory.is_empty();
         if self.has_database(target) && !runs {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flagship_database::{FIELD_MANAGER, Names, Preset, Settings, Site, stored_peer};
 use flagship_k8s_api::{DatabaseSpec, MultiClusterStatus};
-use flagship_payload::Permits;
+use flagship_payload::{Cluster, Permits};
 use flagship_types::Purpose;
 use futures::future::{join, join_all};
 use http_body_util::{BodyExt as _, Limited};
@@ -102,19 +102,22 @@ impl DatabaseApi {
         member: &str,
         permits: &dyn Permits,
     ) -> Result<(), String> {
-        let set = status.configuration.as_ref().and_then(|config| config.in_sync.as_ref());
-        // Without a standby in the set, nobody else is promoted.
-        let may_be_replaced = set.is_some_and(|set| set.primary.member == member && set.standby.is_some());
-        let Some(database) = status.database.as_ref().filter(|_| may_be_replaced) else { return Ok(()) };
+        let config =
+            status.configuration.as_ref().and_then(|config| config.parse("status.configuration").ok());
+        let set =
+            config.and_then(|config| config.in_sync).filter(|set| set.primary.member.as_str() == member);
+        let (Some(set), Some(database)) = (set, &status.database) else { return Ok(()) };
         let (preset, durability) = (self.preset(&database.spec()).await?, database.durability.into());
         let fleet = status.callsign.clone().unwrap_or_default();
         let names = Names { fleet, name: database.name.clone(), member: member.into(), peer: None };
-        let object =
-            &self.get(&preset.site(names.clone(), durability)?).await.map_err(|error| error.to_string())?;
+        let object = &match self.get(&preset.site(names.clone(), durability)?).await {
+            Err(error) if error.is_not_found() => return Ok(()),
+            read => read.map_err(|error| error.to_string())?,
+        };
         let site = &preset.site(Names { peer: stored_peer(object), ..names }, durability)?;
         let settings = site.settings(object);
-        if !settings.primary || settings.halt || site.names().peer.is_none() || site.foreign(object).is_some()
-        {
+        let is_adopted = site.names().peer.is_some() && site.foreign(object).is_none();
+        if !is_adopted || !settings.primary || settings.halt || !settings.may_be_replaced(&set) {
             return Ok(());
         }
         Writer { api: self, site, object, permits, purpose: Purpose::Delete }
@@ -230,11 +233,9 @@ impl Writer<'_> {
     }
 
     async fn permitted(&self) -> Result<(), String> {
-        let permit = self.permits.permit(self.purpose).await.map_err(|denied| denied.to_string())?;
-        if self.permits.now() > permit.not_after {
-            Err(flagship_types::Denied::Lapsed.to_string())
-        } else {
-            Ok(())
-        }
+        Cluster::permitted(self.permits, self.purpose, None)
+            .await
+            .map(drop)
+            .map_err(|denied| denied.to_string())
     }
 }

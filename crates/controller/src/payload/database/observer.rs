@@ -52,7 +52,13 @@ impl Observer {
         other.map(ToString::to_string).or_else(|| self.object.as_ref().and_then(stored_peer))
     }
 
-    pub(super) async fn observe(&mut self, spec: &DatabaseSpec, view: &DatabaseView) -> Observation {
+    /// `leads` is true from the election on, before the view says so.
+    pub(super) async fn observe(
+        &mut self,
+        spec: &DatabaseSpec,
+        view: &DatabaseView,
+        leads: bool,
+    ) -> Observation {
         self.problems.clear();
         if let Err(error) = self.load_preset(spec, view).await {
             self.problems.push(error);
@@ -89,8 +95,10 @@ impl Observer {
             self.object = None;
             return nothing;
         }
-        self.problems.extend(site.problems(object).iter().map(|problem| format!("{title}: {problem}")));
         let read = site.observe(object, None);
+        if !read.fit {
+            self.problems.extend(site.problems(object).iter().map(|problem| format!("{title}: {problem}")));
+        }
         let primary = read.settings.primary;
         let needs_no_probe = match view.duty {
             DatabaseDuty::Halt => primary,
@@ -102,7 +110,6 @@ impl Observer {
         if needs_no_probe && !read.settings.halt {
             return read;
         }
-        let leads = matches!(view.duty, DatabaseDuty::Lead { .. });
         let takes_over = leads
             && view.in_sync.as_ref().is_some_and(|set| set.primary.member.as_str() != self.names.member);
         let max_age = if takes_over { FRESH_DRY_RUN } else { DRY_RUN_INTERVAL };
@@ -134,10 +141,9 @@ impl Observer {
     }
 
     async fn load_preset(&mut self, spec: &DatabaseSpec, view: &DatabaseView) -> Result<(), String> {
-        let is_current = self
-            .preset_read
-            .as_ref()
-            .is_some_and(|(read, at)| read == spec && at.elapsed() < PRESET_INTERVAL);
+        let is_current = self.preset_read.as_ref().is_some_and(|(read, at)| {
+            read == spec && (spec.preset_config_map.is_none() || at.elapsed() < PRESET_INTERVAL)
+        });
         let mut result = Ok(());
         if !is_current {
             result = self.api.preset(spec).await.map(|preset| {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flagship_database::{Action, Observation};
 use flagship_k8s_api::{DatabaseMemberStatus, DatabaseSpec, DatabaseStatus};
-use flagship_types::{DatabaseReport, DatabaseRole, DatabaseView, InSyncSet, MemberName};
+use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, InSyncSet, MemberName};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::time::Instant;
@@ -74,36 +74,69 @@ impl ShownLag {
     }
 }
 
+/// The last set that this leader saw committed. A proposal is not announced: a leader that is cut off makes one too.
+#[derive(Default)]
+pub(super) struct CommittedSet(Option<InSyncSet>);
+
+impl CommittedSet {
+    /// Returns the Event for a standby that has joined or left.
+    pub(super) fn update(&mut self, view: &DatabaseView) -> Option<Happening> {
+        self.0.take_if(|_| view.duty == DatabaseDuty::Follow);
+        if view.duty != (DatabaseDuty::Lead { is_committed: true }) {
+            return None;
+        }
+        let old = std::mem::replace(&mut self.0, view.in_sync.clone())?;
+        let happening = match (&old.standby, &self.0.as_ref()?.standby) {
+            (None, Some(copy)) => {
+                Happening::normal("StandbyInSync", format!("{} has every acknowledged commit", copy.member))
+            }
+            (Some(copy), None) => Happening::warning(
+                "NoStandbyInSync",
+                format!("{} is no longer in sync, so there is no automatic failover", copy.member),
+            ),
+            _ => return None,
+        };
+        Some(happening.event_only())
+    }
+}
+
 /// The Event for an action that was carried out.
-pub(super) fn event(action: &Action, view: &DatabaseView, seen: &Observation) -> Option<Happening> {
-    let happening = match (action, &view.in_sync) {
-        (Action::Patch(new), _) if new.primary && !seen.settings.primary => {
+pub(super) fn event(action: &Action, seen: &Observation) -> Option<Happening> {
+    let happening = match action {
+        Action::Patch(new) if new.primary && !seen.settings.primary => {
             Happening::normal("DatabasePromoting", "promoting the database in this cluster")
         }
-        (Action::Patch(new), _) if !new.primary && seen.settings.primary => {
+        Action::Patch(new) if !new.primary && seen.settings.primary => {
             Happening::normal("DatabaseDemoting", "demoting the database in this cluster")
         }
-        (Action::Halt(_), _) if !seen.settings.halt => Happening::warning(
+        Action::Halt(_) if !seen.settings.halt => Happening::warning(
             "DatabaseHalted",
             "halted the primary in this cluster, because this member no longer leads",
         ),
-        (Action::Found, _) if !seen.founding => {
+        Action::Found if !seen.founding => {
             Happening::normal("DatabaseFounding", "creating the database, because neither cluster has data")
-        }
-        (Action::Propose(Some(new)), Some(old)) if new.primary == old.primary => {
-            match (&old.standby, &new.standby) {
-                (None, Some(copy)) => Happening::normal(
-                    "StandbyInSync",
-                    format!("{} has every acknowledged commit", copy.member),
-                ),
-                (Some(copy), None) => Happening::warning(
-                    "NoStandbyInSync",
-                    format!("{} is no longer in sync, so there is no automatic failover", copy.member),
-                ),
-                _ => return None,
-            }
         }
         _ => return None,
     };
     Some(happening.event_only())
+}
+
+#[cfg(test)]
+mod tests {
+    use flagship_types::DatabaseCopy;
+
+    use super::*;
+
+    #[test]
+    fn a_lost_standby_is_announced_once_its_removal_is_committed() {
+        let copy = |member: &str| DatabaseCopy { member: member.parse().unwrap(), id: 1 };
+        let (mut known, mut view) = (CommittedSet::default(), DatabaseView::default());
+        let told =
+            [(Some("b"), true), (None, false), (None, true), (None, true)].map(|(standby, is_committed)| {
+                view.duty = DatabaseDuty::Lead { is_committed };
+                view.in_sync = Some(InSyncSet::new(copy("a"), standby.map(copy)));
+                known.update(&view).is_some()
+            });
+        assert_eq!(told, [false, false, true, false]);
+    }
 }

@@ -15,14 +15,16 @@ use tracing::{info, warn};
 use super::gate::Change;
 use super::object::{DatabaseApi, Writer};
 use super::observer::Observer;
-use super::report::{self, ShownLag};
-use crate::daemon::tasks::{amend, until};
-use crate::payload::progress::Target;
+use super::report::{self, CommittedSet, ShownLag};
+use crate::daemon::tasks::{tell, until};
+use crate::payload::progress::{Progress, Target};
 use crate::payload::step::Steps;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// While the payload waits for a role change, for at most [`HURRY_FOR`].
 const SHORT_INTERVAL: Duration = Duration::from_millis(200);
+/// The same for a demotion, which mostly needs no probe.
+const DEMOTION_INTERVAL: Duration = Duration::from_millis(100);
 const HURRY_FOR: Duration = Duration::from_secs(60);
 /// How often the node is asked whether a set is committed. That needs no request.
 const COMMIT_POLL: Duration = Duration::from_millis(20);
@@ -61,6 +63,9 @@ struct Task<'a> {
     observer: Observer,
     coordinator: Coordinator,
     lag: ShownLag,
+    committed: CommittedSet,
+    /// During a promotion: an observation that the next turn can use, and when it ended.
+    recent: Option<(Observation, Instant)>,
     allowed_since: Option<Instant>,
     /// Why the last action failed.
     error: Option<String>,
@@ -84,6 +89,8 @@ impl<'a> Task<'a> {
             observer: Observer::new(api, names),
             coordinator,
             lag: ShownLag::default(),
+            committed: CommittedSet::default(),
+            recent: None,
             allowed_since: None,
             error: None,
         }
@@ -100,14 +107,14 @@ impl<'a> Task<'a> {
             };
             let policy = self.policy(&targets.borrow());
             tokio::select! {
-                            biased;
-                            changed = directives.changed() => {
-                                changed.ok()?;
-                                self.steps.database.done.send_replace(None);
-            self.allowed_since = None;
-                            }
-                            is_released = Box::pin(self.turn(policy, change)) => if is_released? { return Some(()) },
-                        }
+                biased;
+                changed = directives.changed() => {
+                    changed.ok()?;
+                    self.steps.database.done.send_replace(None);
+                    (self.allowed_since, self.recent) = (None, None);
+                }
+                is_released = Box::pin(self.turn(policy, change)) => if is_released? { return Some(()) },
+            }
         }
     }
 
@@ -128,7 +135,14 @@ impl<'a> Task<'a> {
     /// One decision and the pause after it. Returns whether the database is released.
     async fn turn(&mut self, mut policy: Policy, change: Option<Change>) -> Option<bool> {
         let (steps, began) = (self.steps, Instant::now());
-        let seen = self.observer.observe(&self.spec, &steps.node.database_view().await?).await;
+        let leads = matches!(change, Some(Change::Promotion(_)));
+        let (seen, seen_at) = match self.recent.take().filter(|(_, at)| at.elapsed() < INTERVAL) {
+            Some(recent) => recent,
+            None => (
+                self.observer.observe(&self.spec, &steps.node.database_view().await?, leads).await,
+                Instant::now(),
+            ),
+        };
         let view = steps.node.database_view().await?;
         if self.observer.site.as_ref().is_some_and(|site| site.names().peer != self.observer.peer(&view)) {
             sleep(COMMIT_POLL).await;
@@ -145,13 +159,14 @@ impl<'a> Task<'a> {
             Change::Promotion(_) => self.coordinator.is_serving(&view, &seen),
             Change::Demotion(_) => self.coordinator.has_stepped_down(&view, &seen),
         });
-        amend(&steps.database.done, |known| *known = done);
+        tell(&steps.database.done, done);
         self.error = match &action {
             Some(action) => self.attempt(action, &view, &seen).await,
             None if self.coordinator.is_released(&view, &seen) => return Some(true),
             None => None,
         };
-        let next = began + if hurries && done.is_none() { SHORT_INTERVAL } else { INTERVAL };
+        let short = if leads { SHORT_INTERVAL } else { DEMOTION_INTERVAL };
+        let next = began + if hurries && done.is_none() { short } else { INTERVAL };
         let awaits_node = match view.duty {
             DatabaseDuty::Hold => change.is_some(),
             _ => {
@@ -160,23 +175,34 @@ impl<'a> Task<'a> {
             }
         };
         tokio::select! {
-            () = tokio::time::sleep_until(next), if !awaits_node => {}
+            () = tokio::time::sleep_until(next), if !awaits_node => return Some(false),
             _ = tokio::time::timeout(INTERVAL, next_view(steps, &view)), if awaits_node => {}
             _ = gate.changed() => {}
         }
+        // Only the node or the payload has changed, and nobody can commit meanwhile. The patch is conditional.
+        let is_unchanged = matches!(action, None | Some(Action::Propose(_)));
+        self.recent =
+            (leads && is_unchanged && seen.writable && !seen.settings.primary).then_some((seen, seen_at));
         Some(false)
     }
 
     async fn publish(&mut self, view: &DatabaseView, seen: &Observation) {
         let (snapshot, report) = (self.steps.node.snapshot(), self.coordinator.report(view, seen));
         self.steps.node.tell(Command::Database(DatabaseCommand::Report(Some(report)))).await;
-        self.observer.problems.extend(self.error.clone());
-        let mut status =
-            report::status(&self.spec, view, (&snapshot.member, report), seen, &self.observer.problems);
+        if let Some(event) = self.committed.update(view) {
+            self.steps.happenings.tell(event);
+        }
+        let problems = [&self.observer.problems, self.error.as_slice()].concat();
+        let mut status = report::status(&self.spec, view, (&snapshot.member, report), seen, &problems);
         self.steps.context.observer.database(&snapshot.callsign, &snapshot.member, Some(&status));
         self.lag.steady(&mut status);
-        if self.steps.progress.borrow().database.as_deref() != Some(&status) {
-            self.steps.report(|progress| progress.database = Some(Box::new(status)));
+        let waits = seen.settings.primary && seen.settings.wait;
+        let is_known =
+            |known: &Progress| known.database.as_deref() == Some(&status) && known.commits_wait == waits;
+        if !is_known(&self.steps.progress.borrow()) {
+            self.steps.report(|progress| {
+                (progress.database, progress.commits_wait) = (Some(Box::new(status)), waits)
+            });
         }
     }
 
@@ -186,7 +212,7 @@ impl<'a> Task<'a> {
             if *action != Action::Found {
                 info!(?action, probe = ?seen.probe, "database updated");
             }
-            self.steps.happenings.tell(report::event(action, view, seen)?);
+            self.steps.happenings.tell(report::event(action, seen)?);
             return None;
         };
         let error = format!("cannot update the database: {error}");

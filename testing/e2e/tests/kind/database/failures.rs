@@ -55,7 +55,7 @@ pub(super) async fn failover(fleet: &Fleet, fault: Fault) -> Result<String> {
     }
     commits::await_next(start.standby).await?;
     let mended = now();
-    fleet.mend().await?;
+    fleet.undo_faults().await?;
     let (how, took) = (recover(fleet).await?, now() - mended);
     ensure!(
         fault != Fault::DaemonsCut || how == FOLLOWED,
@@ -86,7 +86,7 @@ pub(super) async fn standby_lost(fleet: &Fleet, results: &mut Results) -> Result
     sleep(watched).await;
     let is_promoted = standby.timeline.count(Step::LeadPatch, start.time) > 0;
     ensure!(!is_promoted && standby.status().await?["role"] != "Leader", "the stale standby took over");
-    fleet.mend().await?;
+    fleet.undo_faults().await?;
     let audit = commits::verify(fleet, start, Primary::Stayed).await?;
     Ok(format!(
         "commits resumed after {resumed:.1} s; the stale standby was not promoted in {watched:?}; {audit}"

@@ -58,7 +58,7 @@ impl Fleet {
 
     /// Returns to the example's settings and to health, from whatever a case has left.
     pub(super) async fn restore(&self) -> Result<()> {
-        self.mend().await?;
+        self.undo_faults().await?;
         let mut database =
             example::manifest(&self.members[0].site, "MultiCluster")?["spec"]["database"].take();
         database["durability"] = Value::Null;
@@ -66,8 +66,7 @@ impl Fleet {
         health::recover(self).await.map(drop)
     }
 
-    /// Undoes every fault.
-    pub(super) async fn mend(&self) -> Result<()> {
+    pub(super) async fn undo_faults(&self) -> Result<()> {
         lab::unblock().await?;
         for member in &self.members {
             member.site.wake().await?;

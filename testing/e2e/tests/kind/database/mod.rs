@@ -29,11 +29,12 @@ enum Case {
     Rebuild,
     Guard,
     Adopt,
+    Removal,
     Instances,
 }
 
 /// Each with its default number of runs.
-const CASES: [(&str, Case, usize); 14] = [
+const CASES: [(&str, Case, usize); 15] = [
     ("switchovers", Case::Switchover, 20),
     ("killed", Case::Failover(Fault::Killed), 3),
     ("cut", Case::Failover(Fault::Cut), 3),
@@ -47,6 +48,7 @@ const CASES: [(&str, Case, usize); 14] = [
     ("rebuild", Case::Rebuild, 1),
     ("guard", Case::Guard, 1),
     ("adopt", Case::Adopt, 1),
+    ("removal", Case::Removal, 1),
     ("instances", Case::Instances, 1),
 ];
 
@@ -80,6 +82,7 @@ impl Case {
             Self::Rebuild => settings::rebuild(fleet).await,
             Self::Guard => settings::guard(fleet).await,
             Self::Adopt => settings::adopt(fleet).await,
+            Self::Removal => settings::removal(fleet).await,
             Self::Instances => settings::instances(fleet).await,
         }
     }

@@ -7,7 +7,7 @@ use super::commits::{self, Audit, Primary};
 use super::failures::{self, Fault};
 use super::fleet::{Fleet, Member};
 use super::health::{eventually, settle};
-use super::moves;
+use super::{example, moves};
 
 pub(super) async fn rebuild(fleet: &Fleet) -> Result<String> {
     let start = settle(fleet).await?;
@@ -51,6 +51,21 @@ pub(super) async fn adopt(fleet: &Fleet) -> Result<String> {
     })
     .await?;
     commits::await_next(start.primary).await?;
+    fleet.restore().await?;
+    Ok(commits::verify(fleet, start, Primary::Stayed).await?.to_string())
+}
+
+pub(super) async fn removal(fleet: &Fleet) -> Result<String> {
+    let start = settle(fleet).await?;
+    for member in [start.standby, start.primary] {
+        member.site.kubectl(&["delete", "multicluster", member.site.name]).await?;
+    }
+    let setting = start.primary.cluster().await?["spec"]["postgresql"]["synchronous"].take();
+    ensure!(setting.is_null(), "commits still wait for the other copy: {setting}");
+    commits::await_next(start.primary).await?;
+    for Member { site, .. } in &fleet.members {
+        site.put(example::member_kind(), &example::manifest(site, "MultiCluster")?).await?;
+    }
     fleet.restore().await?;
     Ok(commits::verify(fleet, start, Primary::Stayed).await?.to_string())
 }
