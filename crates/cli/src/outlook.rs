@@ -86,7 +86,10 @@ pub(crate) fn outlook<'a>(
     // The leader calls a member fit if a planned move would work, which needs less than a failover.
     if let Some(database) = &fleet.database {
         let is_in_sync = |name: &String| name != leader && database.is_in_sync(name) == Some(true);
-        let is_manual = database.durability == Durability::Asynchronous && !fit.is_empty();
+        let is_manual = database.durability == Durability::Asynchronous
+            && !fit.is_empty()
+            && !says_unstoppable(word)
+            && lacking_voters(leader, word).is_none();
         fit.retain(is_in_sync);
         if !database.members.iter().any(|copy| is_in_sync(&copy.member)) {
             let verdict = format!(

@@ -153,7 +153,7 @@ pub struct DatabaseView {
     pub quorum: bool,
     /// The other member with a copy, if exactly one is reachable.
     pub peer: Option<(MemberName, DatabaseReport)>,
-    /// The set's standby has left the fleet.
+    /// The set's standby or successor has left the fleet.
     pub has_standby_left: bool,
 }
 

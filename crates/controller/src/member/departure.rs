@@ -116,9 +116,15 @@ pub(crate) fn stays_for_database(snapshot: &Snapshot, progress: &Progress, delet
             && other.linked
             && other.unfit.is_none()
     });
-    let is_synchronous = progress.database.as_ref().is_some_and(|one| one.durability != Durability::Strict);
-    let could_hang =
-        snapshot.role == Role::Leader && progress.commits_wait && is_synchronous && !has_successor;
+    let may_wait = progress.database.as_ref().is_some_and(|status| {
+        status.durability != Durability::Strict && (progress.commits_wait || status.members.is_empty())
+    });
+    let could_hang = may_wait
+        && match snapshot.role {
+            Role::Leader => !has_successor,
+            Role::Joining => set.primary.member == snapshot.member,
+            _ => false,
+        };
     (owes_promotion && waited < PROMOTION_WAIT) || (could_hang && waited < STANDBY_WAIT)
 }
 
@@ -247,10 +253,13 @@ mod tests {
         let set = flagship_types::InSyncSet::new(copy("newyork"), Some(copy("sheffield")));
         snapshot.config.in_sync = Some(Box::new(set));
         let stays = |snapshot: &Snapshot, commits_wait, age| {
-            let progress = Progress { database: Some(Box::default()), commits_wait, ..done() };
+            let status =
+                flagship_k8s_api::DatabaseStatus { members: vec![Default::default()], ..Default::default() };
+            let progress = Progress { database: Some(Box::new(status)), commits_wait, ..done() };
             stays_for_database(snapshot, &progress, Some(&Time(Timestamp::now() - age)))
         };
         assert!(!stays(&snapshot, true, Duration::ZERO));
+        assert!(stays(&Snapshot { role: Role::Joining, ..snapshot.clone() }, true, Duration::ZERO));
         snapshot.members[0].unfit = Some(Unfit::NoCandidate);
         assert!(stays(&snapshot, true, Duration::ZERO));
         assert!(!stays(&snapshot, false, Duration::ZERO));

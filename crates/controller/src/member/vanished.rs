@@ -139,6 +139,10 @@ impl Session {
         let (found, _) = self.discover(status).await.map_err(|error| error.to_string())?;
         tracker.send_modify(|progress| progress.inventory.unite(&found));
         clear(&cluster, &owner, self.replica_lease.clone(), tracker, pods).await?;
-        if is_halted { Ok(()) } else { Err("its database has not been halted".into()) }
+        if is_halted || self.context.shutdown.is_cancelled() {
+            Ok(())
+        } else {
+            Err("its database has not been halted".into())
+        }
     }
 }

@@ -56,10 +56,18 @@ impl Coordinator {
                 is_halted || self.timers.halting.exceeds(HALT_TIMEOUT)
             }
             (DatabaseDuty::Demote, Some(set)) => {
-                set.token.is_some() || is_demoted || self.has_demotion_failed(seen)
+                set.token.is_some()
+                    || is_demoted
+                    || self.is_move_abandoned(view, seen)
+                    || self.has_demotion_failed(seen)
             }
             _ => false,
         }
+    }
+
+    /// If both members are being removed, a demotion would leave no primary.
+    pub(super) fn is_move_abandoned(&self, view: &DatabaseView, seen: &Observation) -> bool {
+        view.has_standby_left && seen.settings.primary && !self.is_halting
     }
 
     fn has_demotion_failed(&self, seen: &Observation) -> bool {

@@ -135,6 +135,7 @@ impl Coordinator {
             (DatabaseDuty::Lead { .. }, Some(set)) => self.promote(view, set, seen),
             _ if !self.may_write(view, seen) => None,
             (DatabaseDuty::Follow, _) => self.follow(view, seen),
+            (DatabaseDuty::Demote, _) if self.is_move_abandoned(view, seen) => None,
             (DatabaseDuty::Demote, Some(set)) => self.demote(set, seen),
             (DatabaseDuty::Halt, Some(_)) => demotion::halt(seen),
             _ => None,

@@ -30,7 +30,9 @@ impl Election {
         view.in_sync = self.in_sync().cloned();
         view.version = self.config().version;
         view.quorum = self.config().mode == Mode::Quorum;
-        let standby = self.in_sync().and_then(|set| self.peers.get(&set.standby.as_ref()?.member));
+        let standby = self
+            .in_sync()
+            .and_then(|set| self.peers.get(&set.standby.as_ref().or(set.successor.as_ref())?.member));
         view.has_standby_left = standby.is_some_and(|peer| peer.view.presence == Presence::Left);
         let mut sites = self.other_copies();
         view.peer =

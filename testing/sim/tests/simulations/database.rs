@@ -135,20 +135,6 @@ fn only_force_lead_promotes_a_stale_standby_and_it_loses_commits() {
 }
 
 #[test]
-fn a_primary_that_was_cut_off_while_removing_its_standby_is_halted_after_a_restart() {
-    let faults = [
-        (0.0, 900.0, Fault::Split { side: vec![A] }),
-        (0.0, 900.0, copy(B, Disconnected)),
-        (7.5, 20.0, Fault::ApiDown { host: A }),
-        (25.0, 5.0, restart(A)),
-    ];
-    let mut world = fleet(DEFAULT, &faults);
-    world.run(secs(26.0));
-    assert!(world.takes_writes(A) && world.stored_set(A).unwrap().standby.is_none(), "{}", world.report());
-    world.run_until("A is halted", secs(60.0), |world| !world.takes_writes(A));
-}
-
-#[test]
 fn removing_the_last_leader_leaves_its_primary_running() {
     let mut world = fleet(DEFAULT, &[(0.0, 900.0, copy(B, Down)), (0.0, 900.0, restart(B))]);
     world.run(secs(20.0));

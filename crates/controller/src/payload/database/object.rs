@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use flagship_database::{FIELD_MANAGER, Names, Preset, Settings, Site, stored_peer};
-use flagship_k8s_api::{DatabaseSpec, MultiClusterStatus};
+use flagship_k8s_api::{DatabaseSpec, Durability, MultiClusterStatus};
 use flagship_payload::{Cluster, Permits};
 use flagship_types::Purpose;
 use futures::future::{join, join_all};
@@ -107,6 +107,9 @@ impl DatabaseApi {
         let set =
             config.and_then(|config| config.in_sync).filter(|set| set.primary.member.as_str() == member);
         let (Some(set), Some(database)) = (set, &status.database) else { return Ok(()) };
+        if set.standby.is_none() && database.durability == Durability::Asynchronous {
+            return Ok(());
+        }
         let (preset, durability) = (self.preset(&database.spec()).await?, database.durability.into());
         let fleet = status.callsign.clone().unwrap_or_default();
         let names = Names { fleet, name: database.name.clone(), member: member.into(), peer: None };

@@ -86,7 +86,8 @@ impl CommittedSet {
             return None;
         }
         let old = std::mem::replace(&mut self.0, view.in_sync.clone())?;
-        let happening = match (&old.standby, &self.0.as_ref()?.standby) {
+        let new = self.0.as_ref().filter(|new| new.primary.member == old.primary.member)?;
+        let happening = match (&old.standby, &new.standby) {
             (None, Some(copy)) => {
                 Happening::normal("StandbyInSync", format!("{} has every acknowledged commit", copy.member))
             }
@@ -138,5 +139,7 @@ mod tests {
                 known.update(&view).is_some()
             });
         assert_eq!(told, [false, false, true, false]);
+        let mut successor = CommittedSet(Some(InSyncSet::new(copy("b"), Some(copy("a")))));
+        assert!(successor.update(&view).is_none());
     }
 }

@@ -154,7 +154,7 @@ impl<'a> Task<'a> {
         policy.may_demote = matches!(allowed, Some(Change::Demotion(_)));
         let hurries = allowed.is_some() && self.allowed_since.get_or_insert(began).elapsed() < HURRY_FOR;
         let action = self.coordinator.step(&view, &seen, policy, boot_now());
-        self.publish(&view, &seen).await;
+        self.publish(&view, &seen, action.as_ref()).await;
         let done = change.filter(|change| match change {
             Change::Promotion(_) => self.coordinator.is_serving(&view, &seen),
             Change::Demotion(_) => self.coordinator.has_stepped_down(&view, &seen),
@@ -186,7 +186,7 @@ impl<'a> Task<'a> {
         Some(false)
     }
 
-    async fn publish(&mut self, view: &DatabaseView, seen: &Observation) {
+    async fn publish(&mut self, view: &DatabaseView, seen: &Observation, action: Option<&Action>) {
         let (snapshot, report) = (self.steps.node.snapshot(), self.coordinator.report(view, seen));
         self.steps.node.tell(Command::Database(DatabaseCommand::Report(Some(report)))).await;
         if let Some(event) = self.committed.update(view) {
@@ -196,7 +196,8 @@ impl<'a> Task<'a> {
         let mut status = report::status(&self.spec, view, (&snapshot.member, report), seen, &problems);
         self.steps.context.observer.database(&snapshot.callsign, &snapshot.member, Some(&status));
         self.lag.steady(&mut status);
-        let waits = seen.settings.primary && seen.settings.wait;
+        let will_wait = matches!(action, Some(Action::Patch(settings)) if settings.wait);
+        let waits = seen.settings.primary && (seen.settings.wait || will_wait);
         let is_known =
             |known: &Progress| known.database.as_deref() == Some(&status) && known.commits_wait == waits;
         if !is_known(&self.steps.progress.borrow()) {
