@@ -11,6 +11,8 @@ use crate::repeats::{Counting, Repeats};
 
 /// Repeats in a line of its own what the controller says of a watch that is refused.
 const WATCHER: &str = "kube_runtime::watcher";
+/// Logs every 5xx as an error, without the request. Callers report those that matter; a restarting database's probe does not.
+const CLIENT: &str = "kube_client::client::builder";
 
 /// Sets up logging to standard error. The result is to be kept until the process ends.
 pub(crate) fn init(format: LogFormat, level: &str) -> Result<Counting, String> {
@@ -20,7 +22,9 @@ pub(crate) fn init(format: LogFormat, level: &str) -> Result<Counting, String> {
             per-module levels, as in info,flagship_node=debug"
         )
     })?;
-    let once = filter_fn(|event| event.target() != WATCHER || *event.level() != Level::WARN);
+    let once = filter_fn(|event| {
+        !matches!((event.target(), *event.level()), (WATCHER, Level::WARN) | (CLIENT, Level::ERROR))
+    });
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let lines = match format {
         LogFormat::Text => lines.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).boxed(),
