@@ -8,6 +8,9 @@ use crate::heirs::{Heirs, Unfit, heirs};
 use crate::hints::{anchor, as_text};
 use crate::status::view::FleetView;
 
+pub(crate) const NEEDS_FORCE: &str =
+    "with Asynchronous durability, a failover needs force-lead: docs/databases.md";
+
 /// What would happen if the leader failed now.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Outlook {
@@ -96,9 +99,7 @@ pub(crate) fn outlook<'a>(
                 "if {leader} failed now, no member would take over: no other copy of the database is in sync"
             );
             let remedy = match database.durability {
-                Durability::Asynchronous => {
-                    "with Asynchronous durability, a failover needs force-lead: docs/databases.md"
-                }
+                Durability::Asynchronous => NEEDS_FORCE,
                 _ => "see the state of each copy: flagship status",
             };
             return Outlook { unfit, is_manual, ..bleak(verdict, remedy) };

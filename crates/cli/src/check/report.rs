@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::exit::Exit;
 use crate::hints::{Hints, Part, parts};
+use crate::outlook::NEEDS_FORCE;
 use crate::style::{Style, Tone, counted, printable, wrap};
 
 /// Passed checks of rights or links that are listed one by one: the links of two members and a witness.
@@ -164,9 +165,11 @@ impl Report {
     }
 
     pub(crate) fn render(&self, style: Style) -> String {
-        let verdicts =
-            ["a failover should succeed", "a failover should succeed, with warnings", "a failover may fail"];
-        self.render_with(style, verdicts)
+        let warned = match self.findings.iter().any(|one| one.hint.as_deref() == Some(NEEDS_FORCE)) {
+            true => "a planned move should succeed, but a failover needs force-lead",
+            false => "a failover should succeed, with warnings",
+        };
+        self.render_with(style, ["a failover should succeed", warned, "a failover may fail"])
     }
 
     /// With these verdicts for a report that is clean, has warnings, or has failures.

@@ -153,10 +153,12 @@ async fn asynchronous_durability_is_a_warning_and_allows_a_drill() {
         let fleet = fleet(|leader, _| status(leader)["database"]["durability"] = json!(durability)).await;
         let (_, said) = run(&fleet, "drill --dry-run").await;
         assert_eq!(said.contains("drill not started: if newyork failed"), is_refused, "{said}");
+        assert_eq!(said.contains("The primary of the database db moves too"), !is_refused, "{said}");
         let report: Value = serde_json::from_str(&run(&fleet, "check -o json").await.1).unwrap();
         let mut findings = report["findings"].as_array().unwrap().iter().map(Value::to_string);
         let verdict = findings.find(|one| one.contains("no other copy")).unwrap();
         assert_eq!(verdict.contains(r#""fail""#), is_refused, "{verdict}");
+        assert_eq!(verdict.contains(r#"needs force-lead: docs/databases.md""#), !is_refused, "{verdict}");
     }
 }
 

@@ -75,6 +75,13 @@ impl<'a> Plan<'a> {
             "The drill stops the payload in {home}, starts it in {target}, waits until it is ready, and moves it back. \
              The payload is down during both moves"
         ))?;
+        if let Some(database) = &self.scene.view.database {
+            self.scene.say(&format!(
+                "The primary of the database {} moves too. After each move, there is no automatic failover until the \
+                 other copy is in sync",
+                database.name
+            ))?;
+        }
         tell_what_stays(self.home).await?;
         tell_what_stays(self.target).await
     }
