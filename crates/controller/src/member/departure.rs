@@ -27,6 +27,8 @@ const HOLD_PATIENCE: Duration = Duration::from_secs(60);
 const PROMOTION_WAIT: Duration = Duration::from_secs(180);
 /// How long it waits for the standby to become ready, or to leave the in-sync set.
 const STANDBY_WAIT: Duration = Duration::from_secs(30);
+/// If both MultiClusters are deleted at once, the leader learns within this time that the other member leaves too.
+const JOINT_REMOVAL: Duration = Duration::from_secs(3);
 
 /// Why a member gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +123,7 @@ pub(crate) fn stays_for_database(snapshot: &Snapshot, progress: &Progress, delet
     });
     let could_hang = may_wait
         && match snapshot.role {
-            Role::Leader => !has_successor,
+            Role::Leader => !has_successor || waited < JOINT_REMOVAL,
             Role::Joining => set.primary.member == snapshot.member,
             _ => false,
         };
@@ -258,10 +260,10 @@ mod tests {
             let progress = Progress { database: Some(Box::new(status)), commits_wait, ..done() };
             stays_for_database(snapshot, &progress, Some(&Time(Timestamp::now() - age)))
         };
-        assert!(!stays(&snapshot, true, Duration::ZERO));
-        assert!(stays(&Snapshot { role: Role::Joining, ..snapshot.clone() }, true, Duration::ZERO));
+        assert!(stays(&snapshot, true, Duration::ZERO) && !stays(&snapshot, true, JOINT_REMOVAL));
+        assert!(stays(&Snapshot { role: Role::Joining, ..snapshot.clone() }, true, JOINT_REMOVAL));
         snapshot.members[0].unfit = Some(Unfit::NoCandidate);
-        assert!(stays(&snapshot, true, Duration::ZERO));
+        assert!(stays(&snapshot, true, JOINT_REMOVAL));
         assert!(!stays(&snapshot, false, Duration::ZERO));
         assert!(!stays(&snapshot, true, STANDBY_WAIT * 2));
     }

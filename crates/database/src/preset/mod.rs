@@ -61,7 +61,10 @@ impl Preset {
         if text.len() > MAX_BYTES {
             return Err(format!("the preset is larger than {} KiB", MAX_BYTES / 1024));
         }
-        let preset = Self(serde_saphyr::from_str(text.trim_start_matches('\u{feff}')).map_err(invalid)?);
+        let preset = Self(
+            serde_saphyr::from_str(text.trim_start_matches('\u{feff}'))
+                .map_err(|error| invalid(error.without_snippet()))?,
+        );
         let names = Names { name: "name-0f3a".into(), member: "member".into(), ..Names::default() };
         preset.site(names.clone(), Durability::default())?.schema.validate(&names.name).map_err(invalid)?;
         Ok(preset)

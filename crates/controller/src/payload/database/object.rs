@@ -61,6 +61,7 @@ impl DatabaseApi {
             .unwrap_or_default();
         let key = DatabaseSpec::PRESET_KEY;
         Preset::parse(data.get(key).ok_or_else(|| format!("the ConfigMap {name} has no key {key}"))?)
+            .map_err(|error| format!("ConfigMap {name}: {error}"))
     }
 
     pub(super) async fn get(&self, site: &Site) -> Result<Value, CallError> {

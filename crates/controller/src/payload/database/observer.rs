@@ -15,6 +15,8 @@ const PRESET_INTERVAL: Duration = Duration::from_secs(30);
 const DRY_RUN_INTERVAL: Duration = Duration::from_secs(10);
 /// Before the old primary is removed from the set.
 const FRESH_DRY_RUN: Duration = Duration::from_secs(1);
+/// The successor of a planned move makes that dry run in advance, while it has to wait anyway.
+const ADVANCE_DRY_RUN: Duration = Duration::from_secs(3);
 
 pub(super) struct Observer {
     pub api: DatabaseApi,
@@ -61,7 +63,12 @@ impl Observer {
     ) -> Observation {
         self.problems.clear();
         if let Err(error) = self.load_preset(spec, view).await {
-            self.problems.push(error);
+            let kept = if self.site.is_some() {
+                ". The last valid preset applies until the daemon restarts"
+            } else {
+                ""
+            };
+            self.problems.push(error + kept);
         }
         let mut nothing = Observation::default();
         let Some(site) = &self.site else { return nothing };
@@ -112,7 +119,13 @@ impl Observer {
         }
         let takes_over = leads
             && view.in_sync.as_ref().is_some_and(|set| set.primary.member.as_str() != self.names.member);
-        let max_age = if takes_over { FRESH_DRY_RUN } else { DRY_RUN_INTERVAL };
+        let successor = view.in_sync.as_ref().and_then(|set| set.successor.as_ref());
+        let max_age =
+            match (takes_over, successor.is_some_and(|copy| copy.member.as_str() == self.names.member)) {
+                (true, true) => ADVANCE_DRY_RUN,
+                (false, false) => DRY_RUN_INTERVAL,
+                _ => FRESH_DRY_RUN,
+            };
         self.tried.take_if(|(at, role)| at.elapsed() >= max_age || *role != primary);
         let is_due = self.tried.is_none()
             && (leads || view.duty == DatabaseDuty::Follow)

@@ -57,9 +57,9 @@ pub(super) async fn adopt(fleet: &Fleet) -> Result<String> {
 
 pub(super) async fn removal(fleet: &Fleet) -> Result<String> {
     let start = settle(fleet).await?;
-    for member in [start.standby, start.primary] {
-        member.site.kubectl(&["delete", "multicluster", member.site.name]).await?;
-    }
+    let delete =
+        async |member: &Member| member.site.kubectl(&["delete", "multicluster", member.site.name]).await;
+    tokio::try_join!(delete(start.primary), delete(start.standby))?;
     let setting = start.primary.cluster().await?["spec"]["postgresql"]["synchronous"].take();
     ensure!(setting.is_null(), "commits still wait for the other copy: {setting}");
     commits::await_next(start.primary).await?;
