@@ -263,9 +263,9 @@ fn a_voter_that_restarts_remembers_how_long_earlier_payloads_may_run() {
             assert!(f.now.since(cut) < secs(60), "one of them leads");
             run_alone(&mut f, ms(10));
         }
-        let began = f.now.since(cut);
+        let (began, config) = (f.now.since(cut), config(&VOTERS));
         assert!(
-            began >= secs(12),
+            began >= config.lease.mul_f64(0.8) + config.stop_grace,
             "seed {seed}: a has 0.8 D and S for its payload, and another began after {began:?}"
         );
     }
