@@ -29,7 +29,10 @@ fn the_payload_runs_on_and_nothing_else_is_left() {
         shell
             .fails(
                 "flagship check --pre --context newyork,sheffield",
-                &["lets the daemon do anything", "flagship migrate --dry-run --context newyork,sheffield\n"],
+                &[
+                    "grants the daemon all permissions",
+                    "flagship migrate --dry-run --context newyork,sheffield\n",
+                ],
             )
             .await?;
         let mut script = manual("migrate.md", "Steps")?.replace("kind-", "");
