@@ -14,6 +14,8 @@ replace_daemon() {
   files=$(mounts "$1")
   secrets=$(k "$1" -n $SYSTEM get secrets -o json)
   while read -r secret key path; do
+    # The Secrets are optional.
+    jq -e --arg secret "$secret" 'any(.items[]; .metadata.name == $secret)' <<<"$secrets" >/dev/null || continue
     mkdir -p "$HOME/mounts/$1/${path%/*}"
     jq -je --arg secret "$secret" --arg key "$key" \
       '.items[] | select(.metadata.name == $secret) | .data[$key] // "" | @base64d' <<<"$secrets" >"$HOME/mounts/new"
