@@ -155,6 +155,8 @@ fluxes=(newyork)
 
 step "a move is in progress and no error, and the payload gets the other cluster's values"
 logged=$(wc -l <logs/newyork-kustomize)
+# Holds the new pods Pending, which the preflight would refuse.
+k sheffield -n shop-production annotate multicluster/web-sheffield kube-vip.io/ignore-preflight=nodes >/dev/null
 k sheffield cordon -l kubernetes.io/hostname >/dev/null
 start move flagship switchover -A --context newyork,sheffield --to web-sheffield --reason scenario
 eventually says '^False Progressing' web sheffield
