@@ -23,6 +23,7 @@ pub use apply::export::{backends, dependencies, export, pod_labels};
 pub use apply::write::{Applied, ApplyOptions};
 pub use client::cluster::{CALL_TIMEOUT, Cluster};
 pub use client::destination::{client_to, connect};
+pub use client::offload::parse_without_blocking;
 pub use client::ownership::is_tool;
 pub use client::permits::Permits;
 pub use client::queue::{Seat, Urgency};

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use flagship_k8s_api::{FIELD_MANAGER, KeptObject, MultiCluster, MultiClusterStatus, PayloadSource};
-use flagship_payload::{ApiError, Cluster, Found, GroupKind, Inventory, ObjectId, Owner, Reach, Stay, parse};
+use flagship_payload::{
+    ApiError, Cluster, Found, GroupKind, Inventory, ObjectId, Owner, Reach, Stay, parse_without_blocking,
+};
 use flagship_types::Term;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -84,7 +86,7 @@ pub(crate) fn merge(
 /// What the payload has now. If it cannot be read, nothing: the inventory and the annotation also name what was applied.
 async fn planned(cluster: &Cluster, sources: &[PayloadSource], owner: &Owner) -> BTreeSet<ObjectId> {
     let Ok(texts) = cluster.read_sources(&owner.namespace, sources).await else { return BTreeSet::new() };
-    let manifests = parse(&texts).unwrap_or_default().into_iter();
+    let manifests = parse_without_blocking(&texts).await.into_iter().flat_map(|parsed| parsed.manifests);
     let ids = manifests.flat_map(|manifest| {
         // Whether its kind has namespaces only the cluster knows.
         let namespaces = match manifest.namespace {

@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod destination;
+pub(crate) mod offload;
 pub(crate) mod ownership;
 pub(crate) mod paging;
 pub(crate) mod permits;

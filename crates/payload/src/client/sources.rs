@@ -1,13 +1,15 @@
 //! Where the text of a payload comes from: the object itself, and keys of Secrets and ConfigMaps.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use flagship_k8s_api::{PayloadSource, SourceKind};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 
 use crate::client::cluster::Cluster;
+use crate::client::offload::{bytes, offload, parse_without_blocking};
 use crate::manifest::text::{MAX_TOTAL_BYTES, NoText, text_of};
-use crate::manifest::{Parsed, SourceText, parse, parse_with_warnings};
+use crate::manifest::{Parsed, SourceText};
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::model::owner::{Owner, Reach};
@@ -193,16 +195,19 @@ impl PlanError {
 impl Cluster {
     /// Reads and plans. Kinds that are not known are asked for once more.
     pub async fn plan(&self, sources: &[SourceText], owner: &Owner, reach: Reach) -> Result<Plan, PlanError> {
-        let Parsed { manifests, warnings } = parse_with_warnings(sources)?;
-        let catalog = self.catalog().await?;
-        let first = Plan::build(manifests, &catalog, owner.clone(), reach);
+        let Parsed { manifests, warnings } = parse_without_blocking(sources).await?;
+        let build = |manifests, catalog: Arc<_>| {
+            let owner = owner.clone();
+            offload(bytes(sources), move || Plan::build(manifests, &catalog, owner, reach))
+        };
+        let first = build(manifests, self.catalog().await?).await;
         let unknown = |one: &Objection| matches!(one, Objection::UnknownKind { .. });
         match first {
             Err(objections) if objections.0.iter().any(unknown) => {
                 let catalog = self.refresh_catalog().await?;
                 // Parsing again is rare, and a copy would double the peak memory.
-                let manifests = parse(sources)?;
-                Ok(Plan::build(manifests, &catalog, owner.clone(), reach)?.with_warnings(warnings))
+                let manifests = parse_without_blocking(sources).await?.manifests;
+                Ok(build(manifests, catalog).await?.with_warnings(warnings))
             }
             other => Ok(other?.with_warnings(warnings)),
         }

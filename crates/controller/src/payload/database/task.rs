@@ -202,7 +202,7 @@ impl<'a> Task<'a> {
             |known: &Progress| known.database.as_deref() == Some(&status) && known.commits_wait == waits;
         if !is_known(&self.steps.progress.borrow()) {
             self.steps.report(|progress| {
-                (progress.database, progress.commits_wait) = (Some(Box::new(status)), waits)
+                (progress.database, progress.commits_wait) = (Some(Box::new(status)), waits);
             });
         }
     }
