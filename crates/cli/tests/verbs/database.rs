@@ -150,7 +150,12 @@ async fn a_missing_standby_is_trouble_unless_that_was_chosen() {
 #[tokio::test]
 async fn asynchronous_durability_is_a_warning_and_allows_a_drill() {
     for (durability, is_refused) in [("Synchronous", true), ("Asynchronous", false)] {
-        let fleet = fleet(|leader, _| status(leader)["database"]["durability"] = json!(durability)).await;
+        let fleet = fleet(|leader, _| {
+            status(leader)["database"]["durability"] = json!(durability);
+            status(leader)["ready"] = json!(true);
+            leader.daemon = Some(|object, _, order| answer(object, order, true, "agreed", Some("sheffield")));
+        })
+        .await;
         let (_, said) = run(&fleet, "drill --dry-run").await;
         assert_eq!(said.contains("drill not started: if newyork failed"), is_refused, "{said}");
         assert_eq!(said.contains("The primary of the database db moves too"), !is_refused, "{said}");
