@@ -1,7 +1,5 @@
 //! What a member sees of its copy.
 
-use flagship_types::InSyncSet;
-
 /// The part of the database object that Flagship writes. Each setting takes effect later, and independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settings {
@@ -16,10 +14,10 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Whether the voters may promote the other copy in place of this primary. `set` may be a proposal that they never
-    /// received, but `wait` stays until the standby's removal is committed (E156).
-    pub fn may_be_replaced(self, set: &InSyncSet) -> bool {
-        set.standby.is_some() || self.wait
+    /// Whether the voters may promote the other copy in place of this primary. The stored set may be a proposal that
+    /// they never received, but `wait` stays until the standby's removal is committed (E156).
+    pub fn may_be_replaced(self, set_has_standby: bool) -> bool {
+        set_has_standby || self.wait
     }
 }
 

@@ -58,9 +58,7 @@ impl Session {
             let because = "this daemon cannot join its fleet, so its leader lease is not being renewed";
             self.self_stop(because).await?;
             // The first search by label was cut short if it was slow. With an empty inventory it is not.
-            self.self_stop(because).await?;
-            let status = self.stored().await.map_err(|error| error.to_string())?;
-            Ok::<_, String>(self.halt_database(&status).await)
+            self.self_stop(because).await
         };
         let stopped = tokio::select! {
             biased;
@@ -108,24 +106,18 @@ impl Session {
         }
     }
 
-    /// What a self-stop has to stop, with the status and the stop grace; `None`: nothing.
-    async fn needs_self_stop(&mut self) -> Result<Option<(MultiClusterStatus, Duration, Inventory)>, String> {
-        let status = self.stored().await.map_err(|error| error.to_string())?;
-        let Some(Promised { stop_grace, .. }) = Promised::of(&status) else { return Ok(None) };
-        let (inventory, _) = self.best_known_inventory(&status).await;
-        if inventory.is_empty() {
-            self.halt_database(&status).await;
-        }
-        Ok((!inventory.is_empty()).then_some((status, stop_grace, inventory)))
-    }
-
     /// Stops what runs here in mode Quorum without a node: all workloads and their pods at once, then the rest. Over
-    /// when all of it is gone.
+    /// when all of it is gone. Returns false if the database still has to be halted.
     ///
     /// # Errors
     /// A sentence. What was asked for stays asked for; running it again goes on.
-    pub(crate) async fn self_stop(&mut self, because: &str) -> Result<(), String> {
-        let Some((stored, stop_grace, inventory)) = self.needs_self_stop().await? else { return Ok(()) };
+    pub(crate) async fn self_stop(&mut self, because: &str) -> Result<bool, String> {
+        let stored = self.stored().await.map_err(|error| error.to_string())?;
+        let Some(Promised { stop_grace, .. }) = Promised::of(&stored) else { return Ok(true) };
+        let (inventory, _) = self.best_known_inventory(&stored).await;
+        if inventory.is_empty() {
+            return Ok(self.halt_database(&stored).await);
+        }
         let status = self.open_status().await.map_err(|error| error.to_string())?;
         let term = memory::held(&stored).unwrap_or(Term::NONE);
         let (before, began) = (inventory.ids(), Instant::now());
@@ -155,11 +147,13 @@ impl Session {
         let (owner, pods) = (self.identity.owner(), self.pods_left(stop_grace));
         let database = self.halt_database(&stored);
         let deleting = async {
-            futures::join!(cluster.halt(&owner, &permits, pods, &tracker), database).0?;
-            cluster.delete_all(&owner, &permits, CLEAR_TIMEOUT, &tracker).await
+            let (halted, is_database_halted) =
+                futures::join!(cluster.halt(&owner, &permits, pods, &tracker), database);
+            halted?;
+            cluster.delete_all(&owner, &permits, CLEAR_TIMEOUT, &tracker).await.map(|_| is_database_halted)
         };
         let deleted = tokio::select! {
-            deleted = deleting => deleted.map(|_| ()).map_err(|error| error.to_string()),
+            deleted = deleting => deleted.map_err(|error| error.to_string()),
             // Everything was told to end, and a pod on a dead node may never be gone.
             what = waits_too_long(tracker.subscribe()) => Err(format!("still waiting for {what}")),
         };
@@ -167,7 +161,7 @@ impl Session {
         let left = tracker.borrow().inventory.to_status();
         self.history.kept.inventory = left.clone();
         status.record(left).await.map_err(|error| error.to_string())?;
-        deleted?;
+        let is_database_halted = deleted?;
         let took = format_duration(began.elapsed());
         let (gone, stayed) = gone_and_stayed(&before, &tracker.borrow());
         let note = format!("payload deleted: {} in {took}{stayed}", objects(gone));
@@ -175,7 +169,7 @@ impl Session {
         let generation = self.object.borrow().metadata.generation;
         self.show(None, generation);
         self.flush().await;
-        Ok(())
+        Ok(is_database_halted)
     }
 
     /// Returns false if it has to be retried. That does not delay the payload's stop or a shutdown: this primary cannot

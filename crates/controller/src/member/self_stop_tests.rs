@@ -417,8 +417,9 @@ async fn patches_of_an_unleased_primary(wait_for_standby: bool) -> (Vec<Value>, 
     use flagship_database::{Names, Preset, Settings};
 
     let server = Server::after_a_lead("Quorum");
+    // The invalid identity must not prevent the halt.
     let set =
-        json!({"primary": {"member": "newyork", "id": "1"}, "identity": "1", "fork": "0", "aloneSince": "0"});
+        json!({"primary": {"member": "newyork", "id": "1"}, "identity": "?", "fork": "0", "aloneSince": "0"});
     let status = json!({"callsign": "shop", "configuration": {"inSync": set},
         "database": {"name": "db", "preset": "cloudnative-pg"}});
     json_patch::merge(&mut server.status.lock().unwrap(), &status);

@@ -97,7 +97,8 @@ impl Coordinator {
     /// A primary is demoted only once the set names another.
     pub(super) fn follow(&mut self, view: &DatabaseView, seen: &Observation) -> Option<Action> {
         if let Some(set) = view.in_sync.as_ref().filter(|set| set.primary.member == self.me) {
-            return halt(seen).filter(|_| self.is_halting || seen.settings.may_be_replaced(set));
+            return halt(seen)
+                .filter(|_| self.is_halting || seen.settings.may_be_replaced(set.standby.is_some()));
         }
         // A new pod demotes itself before the database starts. A running primary would first write a checkpoint, and diverge.
         if seen.settings.primary || seen.takes_writes() || self.timers.undemoted.fires(RESTART_AGAIN) {

@@ -103,10 +103,9 @@ impl DatabaseApi {
         member: &str,
         permits: &dyn Permits,
     ) -> Result<(), String> {
-        let config =
-            status.configuration.as_ref().and_then(|config| config.parse("status.configuration").ok());
-        let set =
-            config.and_then(|config| config.in_sync).filter(|set| set.primary.member.as_str() == member);
+        // Not parsed: an invalid configuration may be the reason why there is no node.
+        let set = status.configuration.as_ref().and_then(|config| config.in_sync.as_ref());
+        let set = set.filter(|set| set.primary.member == member);
         let (Some(set), Some(database)) = (set, &status.database) else { return Ok(()) };
         if set.standby.is_none() && database.durability == Durability::Asynchronous {
             return Ok(());
@@ -121,7 +120,11 @@ impl DatabaseApi {
         let site = &preset.site(Names { peer: stored_peer(object), ..names }, durability)?;
         let settings = site.settings(object);
         let is_adopted = site.names().peer.is_some() && site.foreign(object).is_none();
-        if !is_adopted || !settings.primary || settings.halt || !settings.may_be_replaced(&set) {
+        if !is_adopted
+            || !settings.primary
+            || settings.halt
+            || !settings.may_be_replaced(set.standby.is_some())
+        {
             return Ok(());
         }
         Writer { api: self, site, object, permits, purpose: Purpose::Delete }
