@@ -8,8 +8,7 @@ use crate::heirs::{Heirs, Unfit, heirs};
 use crate::hints::{anchor, as_text};
 use crate::status::view::FleetView;
 
-pub(crate) const NEEDS_FORCE: &str =
-    "with Asynchronous durability, a failover needs force-lead: docs/databases.md";
+const NEEDS_FORCE: &str = "with Asynchronous durability, a failover needs force-lead: docs/databases.md";
 
 /// What would happen if the leader failed now.
 #[derive(Debug, PartialEq, Eq)]

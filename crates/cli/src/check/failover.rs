@@ -79,7 +79,9 @@ fn fleet(view: &FleetView, members: &[&Located]) -> Vec<Finding> {
     }));
     findings.push(match remedy {
         None => Finding::ok(Topic::Failover, said(&verdict)),
-        Some(remedy) if is_manual => Finding::warn(Topic::Failover, said(&verdict), remedy),
+        Some(remedy) if is_manual => {
+            Finding { is_manual, ..Finding::warn(Topic::Failover, said(&verdict), remedy) }
+        }
         Some(remedy) => Finding::fail(Topic::Failover, said(&verdict), remedy),
     });
     findings

@@ -177,7 +177,7 @@ fn said(object: &Located, status: &MultiClusterStatus) -> Vec<Finding> {
         let condition = condition.filter(|condition| reasons.insert(&condition.reason))?;
         let cause = advice::without_check(status, condition);
         let message = format!("{}: {}: {cause}", object.name, condition.reason);
-        Some(Finding { topic: Topic::Objects, level, message, hint: Some(anchor(&condition.reason)) })
+        Some(Finding { level, ..Finding::warn(Topic::Objects, message, anchor(&condition.reason)) })
     });
     let warnings = is(ConditionType::Ready, "True").into_iter().flat_map(|ready| {
         advice::warnings(status).into_iter().map(|warning| {

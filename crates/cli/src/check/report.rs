@@ -6,7 +6,6 @@ use serde::Serialize;
 
 use crate::exit::Exit;
 use crate::hints::{Hints, Part, parts};
-use crate::outlook::NEEDS_FORCE;
 use crate::style::{Style, Tone, counted, printable, wrap};
 
 /// Passed checks of rights or links that are listed one by one: the links of two members and a witness.
@@ -74,19 +73,22 @@ pub(crate) struct Finding {
     pub(crate) message: String,
     /// What to do; there is one for every failure.
     pub(crate) hint: Option<String>,
+    /// It says that a failover needs `force-lead`, which changes the report's verdict.
+    #[serde(skip)]
+    pub(crate) is_manual: bool,
 }
 
 impl Finding {
     pub(crate) fn ok(topic: Topic, message: impl Into<String>) -> Self {
-        Self { topic, level: Level::Ok, message: message.into(), hint: None }
+        Self { topic, level: Level::Ok, message: message.into(), hint: None, is_manual: false }
     }
 
     pub(crate) fn warn(topic: Topic, message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { topic, level: Level::Warn, message: message.into(), hint: Some(hint.into()) }
+        Self { topic, level: Level::Warn, message: message.into(), hint: Some(hint.into()), is_manual: false }
     }
 
     pub(crate) fn fail(topic: Topic, message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { topic, level: Level::Fail, message: message.into(), hint: Some(hint.into()) }
+        Self { topic, level: Level::Fail, message: message.into(), hint: Some(hint.into()), is_manual: false }
     }
 
     /// Equal for remedies that differ at most in their commands, which name each finding's own cluster or fleet. A remedy
@@ -165,7 +167,7 @@ impl Report {
     }
 
     pub(crate) fn render(&self, style: Style) -> String {
-        let warned = match self.findings.iter().any(|one| one.hint.as_deref() == Some(NEEDS_FORCE)) {
+        let warned = match self.findings.iter().any(|one| one.is_manual) {
             true => "a planned move should succeed, but a failover needs force-lead",
             false => "a failover should succeed, with warnings",
         };
