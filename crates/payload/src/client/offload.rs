@@ -7,6 +7,9 @@ const INLINE_BYTES: usize = 16 * 1024;
 
 /// [`parse_with_warnings`] for asynchronous callers.
 pub async fn parse_without_blocking(sources: &[SourceText]) -> Result<Parsed, ParseError> {
+    if bytes(sources) <= INLINE_BYTES {
+        return parse_with_warnings(sources);
+    }
     let owned = sources.to_vec();
     offload(bytes(sources), move || parse_with_warnings(&owned)).await
 }
