@@ -1,9 +1,13 @@
 //! Keeps work on a large payload off the runtime's threads. There it would delay the heartbeats of every fleet.
 
+use tokio::sync::Semaphore;
+
 use crate::manifest::{ParseError, Parsed, SourceText, parse_with_warnings};
 
 /// Less text takes milliseconds, and stays on the caller's thread so that simulations are deterministic.
 const INLINE_BYTES: usize = 16 * 1024;
+/// Limits the memory that parsed payloads take when many fleets start at once.
+static THREADS: Semaphore = Semaphore::const_new(2);
 
 /// [`parse_with_warnings`] for asynchronous callers.
 pub async fn parse_without_blocking(sources: &[SourceText]) -> Result<Parsed, ParseError> {
@@ -22,7 +26,13 @@ pub(super) async fn offload<T: Send + 'static>(bytes: usize, work: impl FnOnce()
     if bytes <= INLINE_BYTES {
         return work();
     }
-    match tokio::task::spawn_blocking(work).await {
+    let permit = THREADS.acquire().await;
+    // The work holds the permit, because it continues if the caller is cancelled.
+    let task = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        work()
+    });
+    match task.await {
         Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The runtime is shutting down, and drops this task too.
