@@ -6,8 +6,6 @@ use std::time::Duration;
 use flagship_k8s_api::Durability;
 use flagship_node::{Directive, Snapshot, State, Unfit};
 use flagship_types::Role;
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::time::Instant;
 
 use crate::payload::progress::Progress;
@@ -105,10 +103,9 @@ fn has_heirs(snapshot: &Snapshot) -> bool {
         .any(|member| member.name != snapshot.member && member.linked && member.state == State::Alive)
 }
 
-/// Whether a member whose MultiCluster was deleted at that time has to stay for its database.
-pub(crate) fn stays_for_database(snapshot: &Snapshot, progress: &Progress, deleted: Option<&Time>) -> bool {
-    let (Some(set), Some(deleted)) = (&snapshot.config.in_sync, deleted) else { return false };
-    let waited = Timestamp::now().duration_since(deleted.0).unsigned_abs();
+/// Whether a member has to stay for its database, this long after it saw the deletion of its MultiCluster.
+pub(crate) fn stays_for_database(snapshot: &Snapshot, progress: &Progress, waited: Duration) -> bool {
+    let Some(set) = &snapshot.config.in_sync else { return false };
     // The other copy is being demoted for this one. Neither would be the primary.
     let next = set.successor.as_ref().or(set.token.as_ref().map(|_| &set.primary));
     let owes_promotion = next.is_some_and(|copy| copy.member == snapshot.member);
@@ -214,18 +211,18 @@ mod tests {
 
     #[test]
     fn a_removal_waits_for_a_move_of_the_database_but_not_for_ever() {
-        let (mut snapshot, now) = (standby(), Time(Timestamp::now()));
+        let mut snapshot = standby();
         let copy = |member| flagship_types::DatabaseCopy { member, id: 1 };
         let mut set = flagship_types::InSyncSet::new(
             copy("other".parse().unwrap()),
             Some(copy(snapshot.member.clone())),
         );
         snapshot.config.in_sync = Some(Box::new(set.clone()));
-        assert!(!stays_for_database(&snapshot, &done(), Some(&now)));
+        assert!(!stays_for_database(&snapshot, &done(), Duration::ZERO));
         set.successor.clone_from(&set.standby);
         snapshot.config.in_sync = Some(Box::new(set));
-        assert!(stays_for_database(&snapshot, &done(), Some(&now)));
-        assert!(!stays_for_database(&snapshot, &done(), Some(&Time(now.0 - PROMOTION_WAIT * 2))));
+        assert!(stays_for_database(&snapshot, &done(), Duration::ZERO));
+        assert!(!stays_for_database(&snapshot, &done(), PROMOTION_WAIT));
     }
 
     #[test]
@@ -258,7 +255,7 @@ mod tests {
             let status =
                 flagship_k8s_api::DatabaseStatus { members: vec![Default::default()], ..Default::default() };
             let progress = Progress { database: Some(Box::new(status)), commits_wait, ..done() };
-            stays_for_database(snapshot, &progress, Some(&Time(Timestamp::now() - age)))
+            stays_for_database(snapshot, &progress, age)
         };
         assert!(stays(&snapshot, true, Duration::ZERO) && !stays(&snapshot, true, JOINT_REMOVAL));
         assert!(stays(&Snapshot { role: Role::Joining, ..snapshot.clone() }, true, JOINT_REMOVAL));

@@ -77,6 +77,8 @@ pub(crate) enum Outcome {
 #[derive(Default)]
 struct Noted {
     departure: Option<Departure>,
+    /// Not the deletion timestamp, which is from another clock and has whole seconds.
+    deletion_seen_at: Option<Instant>,
     health: Option<Health>,
     diagnosis: Diagnosis,
     advertised: Advertised,
@@ -305,8 +307,8 @@ impl Session {
             // Decided once: what the others do meanwhile does not change what was begun.
             return None;
         }
-        let deleted = self.object.borrow().metadata.deletion_timestamp.clone();
-        if stays_for_database(&member.node.snapshot(), &member.progress.borrow(), deleted.as_ref()) {
+        let waited = noted.deletion_seen_at.get_or_insert_with(Instant::now).elapsed();
+        if stays_for_database(&member.node.snapshot(), &member.progress.borrow(), waited) {
             return None;
         }
         let policy = self.object.borrow().spec.apply.deletion_policy.unwrap_or(DeletionPolicy::Delete);
