@@ -106,6 +106,8 @@ impl Drift {
 
     /// The next sight. Never ends; cancel by dropping.
     pub(crate) async fn next(&mut self, inventory: &Inventory) -> Sight {
+        // The objects of a list are all ready at once, so this would not yield otherwise.
+        tokio::task::consume_budget().await;
         match self.events.next().await {
             Some((watch, seen)) => self.read(watch, seen, inventory),
             // A payload that is watched has at least one kind, and its watch never ends.

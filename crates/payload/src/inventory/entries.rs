@@ -1,6 +1,7 @@
 //! What was applied and is not known to be gone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use flagship_k8s_api::{InventoryEntry, ObjectState};
 
@@ -35,7 +36,8 @@ impl Entry {
 /// [`MAX_OBJECTS`](crate::MAX_OBJECTS) planned objects, plus what an earlier payload left behind.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Inventory {
-    entries: BTreeMap<ObjectId, Entry>,
+    /// Copied on write, because readers take a snapshot for every watch event.
+    entries: Arc<BTreeMap<ObjectId, Entry>>,
 }
 
 impl Inventory {
@@ -46,7 +48,7 @@ impl Inventory {
                 entry.clone();
             (ObjectId { group, kind, namespace, name }, Entry { version, uid, generation, state })
         });
-        Self { entries: entries.collect() }
+        Self { entries: Arc::new(entries.collect()) }
     }
 
     /// For the status, always in the same order.
@@ -61,12 +63,12 @@ impl Inventory {
 
     /// Adds or replaces an entry.
     pub fn insert(&mut self, id: ObjectId, entry: Entry) {
-        self.entries.insert(id, entry);
+        Arc::make_mut(&mut self.entries).insert(id, entry);
     }
 
     /// Removes an entry: the object is gone, or was never ours.
     pub fn remove(&mut self, id: &ObjectId) {
-        self.entries.remove(id);
+        Arc::make_mut(&mut self.entries).remove(id);
     }
 
     /// What is known of an object.
@@ -81,7 +83,7 @@ impl Inventory {
 
     /// Sets the state of an entry, if there is one.
     pub fn set_state(&mut self, id: &ObjectId, state: ObjectState) {
-        if let Some(entry) = self.entries.get_mut(id) {
+        if let Some(entry) = Arc::make_mut(&mut self.entries).get_mut(id) {
             entry.state = state;
         }
     }
@@ -108,8 +110,8 @@ impl Inventory {
 
     /// Takes in what was found in the cluster, which wins where both know an object. The state of a known object stays.
     pub fn unite(&mut self, found: &Self) {
-        for (id, seen) in &found.entries {
-            match self.entries.get_mut(id) {
+        for (id, seen) in found.iter() {
+            match Arc::make_mut(&mut self.entries).get_mut(id) {
                 Some(known) => *known = Entry { state: known.state, ..seen.clone() },
                 None => self.insert(id.clone(), seen.clone()),
             }
