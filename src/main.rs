@@ -6,22 +6,19 @@ mod observer;
 mod process;
 mod repeats;
 mod run;
+mod runtime;
 mod witness;
 
 use std::process::ExitCode;
 
 use flagship_cli::{Dispatched, Exit, Stop};
 
-/// As much as the main thread has. A debug build comes close to Rust's 2 MiB, and pages that are not touched cost nothing.
-const STACK_BYTES: usize = 8 << 20;
-
 fn main() -> ExitCode {
     // One provider for all of rustls, chosen before anything can build a configuration. It can only be set
     // already if a library did so, and there is only one that is compiled in.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let (cli, flags) = flagship_cli::parse_with_flags();
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    let runtime = match builder.thread_stack_size(STACK_BYTES).enable_all().build() {
+    let runtime = match runtime::build() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("flagship: cannot start the async runtime: {error}");
