@@ -96,6 +96,7 @@ impl Election {
 
     pub(crate) fn on_config_stored_here(&mut self, version: ConfigVersion) {
         self.record.config_stored(version);
+        self.announce_set_soon();
         if let Some(leader) = self.followed.leader.clone().filter(|l| *l != self.me) {
             self.acknowledge_config(&leader, version);
         }

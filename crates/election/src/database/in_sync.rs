@@ -55,8 +55,14 @@ impl Election {
 
     pub(crate) fn write_set(&mut self, set: Option<InSyncSet>) {
         self.rewrite_config(self.term(), FleetConfig { in_sync: set.map(Box::new), ..self.config().clone() });
-        for peer in self.peers.values_mut() {
-            peer.hasten(Paced::Announce);
+    }
+
+    /// A promotion or hanging commits may be waiting for a set, which is announced only once it is stored.
+    pub(crate) fn announce_set_soon(&mut self) {
+        if self.database.is_some() {
+            for peer in self.peers.values_mut() {
+                peer.hasten(Paced::Announce);
+            }
         }
     }
 

@@ -8,6 +8,7 @@ mod faults;
 mod fences;
 mod fleet;
 mod guard;
+mod in_sync;
 mod minority;
 mod operator;
 mod preflight;
