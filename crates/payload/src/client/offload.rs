@@ -8,6 +8,8 @@ use crate::manifest::{ParseError, Parsed, SourceText, parse_with_warnings};
 const INLINE_BYTES: usize = 16 * 1024;
 /// Limits the memory that parsed payloads take when many fleets start at once.
 static THREADS: Semaphore = Semaphore::const_new(2);
+/// Less text needs little memory, so its promotion does not wait for larger payloads.
+const UNQUEUED_BYTES: usize = 128 * 1024;
 
 /// [`parse_with_warnings`] for asynchronous callers.
 pub async fn parse_without_blocking(sources: &[SourceText]) -> Result<Parsed, ParseError> {
@@ -26,7 +28,7 @@ pub(super) async fn offload<T: Send + 'static>(bytes: usize, work: impl FnOnce()
     if bytes <= INLINE_BYTES {
         return work();
     }
-    let permit = THREADS.acquire().await;
+    let permit = if bytes > UNQUEUED_BYTES { THREADS.acquire().await.ok() } else { None };
     // The work holds the permit, because it continues if the caller is cancelled.
     let task = tokio::task::spawn_blocking(move || {
         let _permit = permit;
@@ -50,5 +52,16 @@ mod tests {
     async fn only_large_work_leaves_the_runtimes_thread() {
         assert_eq!(offload(INLINE_BYTES, || current().id()).await, current().id());
         assert_ne!(offload(INLINE_BYTES + 1, || current().id()).await, current().id());
+    }
+
+    #[tokio::test]
+    async fn only_the_largest_work_waits_for_a_free_thread() {
+        let busy = THREADS.acquire_many(2).await.unwrap();
+        let mut largest = std::pin::pin!(offload(UNQUEUED_BYTES + 1, || ()));
+        assert!(futures::poll!(&mut largest).is_pending());
+        offload(UNQUEUED_BYTES, || ()).await;
+        assert!(futures::poll!(&mut largest).is_pending());
+        drop(busy);
+        largest.await;
     }
 }

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use crate::client::cluster::Cluster;
 use crate::client::offload::{bytes, offload, parse_without_blocking};
 use crate::manifest::text::{MAX_TOTAL_BYTES, NoText, text_of};
-use crate::manifest::{Parsed, SourceText};
+use crate::manifest::{Parsed, SourceText, parse_with_warnings};
 use crate::model::error::ApiError;
 use crate::model::observer::Verb;
 use crate::model::owner::{Owner, Reach};
@@ -195,21 +195,28 @@ impl PlanError {
 impl Cluster {
     /// Reads and plans. Kinds that are not known are asked for once more.
     pub async fn plan(&self, sources: &[SourceText], owner: &Owner, reach: Reach) -> Result<Plan, PlanError> {
-        let Parsed { manifests, warnings } = parse_without_blocking(sources).await?;
-        let build = |manifests, catalog: Arc<_>| {
-            let owner = owner.clone();
-            offload(bytes(sources), move || Plan::build(manifests, &catalog, owner, reach))
-        };
-        let first = build(manifests, self.catalog().await?).await;
-        let unknown = |one: &Objection| matches!(one, Objection::UnknownKind { .. });
-        match first {
-            Err(objections) if objections.0.iter().any(unknown) => {
-                let catalog = self.refresh_catalog().await?;
-                // Parsing again is rare, and a copy would double the peak memory.
-                let manifests = parse_without_blocking(sources).await?.manifests;
-                Ok(build(manifests, catalog).await?.with_warnings(warnings))
+        let catalog = match self.catalog().await {
+            Ok(catalog) => catalog,
+            Err(error) => {
+                // A syntax error is the more useful one to report.
+                parse_without_blocking(sources).await?;
+                return Err(error.into());
             }
-            other => Ok(other?.with_warnings(warnings)),
+        };
+        // One step, so that no parsed payload waits in memory for its turn.
+        let build = |catalog: Arc<_>| {
+            let (texts, owner) = (sources.to_vec(), owner.clone());
+            offload(bytes(sources), move || {
+                let Parsed { manifests, warnings } = parse_with_warnings(&texts)?;
+                Ok(Plan::build(manifests, &catalog, owner, reach)?.with_warnings(warnings))
+            })
+        };
+        let unknown = |one: &Objection| matches!(one, Objection::UnknownKind { .. });
+        match build(catalog).await {
+            Err(PlanError::Objections(objections)) if objections.0.iter().any(unknown) => {
+                build(self.refresh_catalog().await?).await
+            }
+            other => other,
         }
     }
 }
