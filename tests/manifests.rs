@@ -25,7 +25,7 @@ fn no_test_asks_for_a_feature_that_the_programs_do_without() {
     );
 }
 
-/// Cargo is told not to look for examples in comments and for tests in programs, as there are none.
+/// Cargo is told not to look for examples in comments and for tests in most programs, as there are none.
 #[test]
 fn no_example_and_no_test_is_where_cargo_does_not_look() {
     let metadata: Value = serde_json::from_str(&cargo(&["metadata", "--no-deps", "--format-version=1"]))
