@@ -11,7 +11,7 @@ use flagship_types::FleetConfig;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::api::{Sent, Server, is_payload_pod};
+use crate::api::{Key, Sent, Server, is_payload_pod};
 use crate::faults::Striking;
 use crate::plan::{Fault, Plan};
 use crate::site::Site;
@@ -41,13 +41,13 @@ pub(crate) enum Invariant {
     NoHarm,
     /// Once faults end, a payload serves within a fixed time.
     Recovers,
-    /// Some time after the last fault exactly one payload is ready, and nothing of it is anywhere else.
+    /// Some time after the last fault exactly one payload is ready, and nothing of it is anywhere else unless `Held`.
     ComesBack,
     /// Payload is written only under the term that is stored, by the replica that has the replica lease.
     Permitted,
     /// A member's Lease is not taken from a replica that is undisturbed, and so still acts.
     OneReplica,
-    /// A stop is not said to be over while an object or a pod is left.
+    /// A stop is not said to be over while a pod or an object is left, except a ConfigMap whose deletion was refused.
     StoppedIsGone,
     /// The condition SplitBrainProtected does not stay True while two payloads run.
     TrueCondition,
@@ -107,6 +107,8 @@ struct Sight {
     epoch: Option<i64>,
     /// Whether the condition SplitBrainProtected is True.
     says_protected: bool,
+    /// Whether a webhook has ever blocked the deletion of ConfigMaps.
+    refused_config_maps: bool,
 }
 
 /// The checks of one run.
@@ -191,7 +193,8 @@ impl Checks {
         }
         let state = |site: &Site| {
             let (ready, running) = site.cluster.with(|_, nodes| (nodes.ready(world.now), nodes.running()));
-            let objects = site.cluster.with(|server, _| left(server));
+            let status = &site.object()["status"];
+            let objects = site.cluster.with(|server, _| left(server, |key| is_held(status, key)));
             // A payload that stays unguarded would keep all the excuses of `OnePayload`.
             let guarded = site.cluster.with(|_, nodes| nodes.guarded().count());
             (if world.payload.guarded { ready.min(guarded) } else { ready }, running, objects)
@@ -247,6 +250,8 @@ impl Checks {
         if strikes(|fault| matches!(fault, Fault::Restored)) {
             sight.restored = Some(now);
         }
+        sight.refused_config_maps |=
+            strikes(|fault| matches!(fault, Fault::Refused(by) if by.objects_to("DELETE", "configmaps")));
         let is_heard = !strikes(|fault| {
             matches!(fault, Fault::Cut(_) | Fault::Killed(_) | Fault::Stopped(_) | Fault::Ended(_))
         });
@@ -379,7 +384,9 @@ impl Sight {
                     self.lease = (holder.to_owned(), now);
                 }
             }
-            let (left, running) = (left(server), nodes.running());
+            // `status.kept` follows in a later write, so it is `ComesBack` that checks it.
+            let may_stay = |key: &Key| self.refused_config_maps && key.resource == "configmaps";
+            let (left, running) = (left(server, may_stay), nodes.running());
             (says_stopped && (!left.is_empty() || running > 0)).then(|| {
                 format!(
                     "{} says that its payload of term {} is stopped; {running} pods run, and there is {}",
@@ -393,10 +400,19 @@ impl Sight {
 }
 
 /// What of a payload is in a cluster: its pods, and its objects except PVCs, which are retained.
-fn left(server: &Server) -> Vec<String> {
+fn left(server: &Server, is_excused: impl Fn(&Key) -> bool) -> Vec<String> {
     let is_payload = |object: &Value| object["metadata"]["labels"][MULTICLUSTER_LABEL].is_string();
     let all = server.store.all().filter(|(key, object)| is_payload_pod(key) || is_payload(object));
-    all.filter(|(key, _)| key.resource != "persistentvolumeclaims").map(|(key, _)| key.to_string()).collect()
+    all.filter(|(key, _)| key.resource != "persistentvolumeclaims" && !is_excused(key))
+        .map(|(key, _)| key.to_string())
+        .collect()
+}
+
+/// A stop may leave an object that runs no pods to the next search for leftovers, if the status reports it.
+fn is_held(status: &Value, key: &Key) -> bool {
+    let mut kept = status["kept"].as_array().into_iter().flatten();
+    key.resource == "configmaps"
+        && kept.any(|one| one["kind"] == "ConfigMap" && one["name"] == key.name && one["reason"] == "Held")
 }
 
 /// Judges a forced deletion when it is sent.

@@ -1,17 +1,22 @@
-//! The invariants about outages bite. Each plan passes with default settings, and fails with a harmful one.
+//! The invariants hold with default settings, and those about outages fail with a harmful one.
 
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-/// Partitions a Quorum leader. Returns the exit code of `world show`, and its output.
+/// Partitions a Quorum leader.
 fn partition(lasts_ms: u64, spec: &Value) -> (Option<i32>, String) {
     let plan = json!({
         "name": "given", "clusters": 3, "replicas": 2, "quorum": true, "spec": spec,
         "payload": {"pods": 1, "grace_seconds": 30, "ends_in_ms": 500},
         "faults": [{"at_ms": 25_000, "lasts_ms": lasts_ms, "whose": "Leader", "fault": {"Cut": "Both"}}],
     });
-    let arguments = ["show", "--seed", "1", "--seconds", "80", "--given", &plan.to_string()];
+    show("80", &plan)
+}
+
+/// Returns the exit code of `world show`, and its output.
+fn show(seconds: &str, plan: &Value) -> (Option<i32>, String) {
+    let arguments = ["show", "--seed", "1", "--seconds", seconds, "--given", &plan.to_string()];
     let output = Command::new(env!("CARGO_BIN_EXE_world")).args(arguments).output().expect("cargo built it");
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
@@ -33,4 +38,21 @@ fn a_lease_that_ends_in_a_short_partition_violates_no_harm_and_keeps_lead() {
 #[test]
 fn a_fleet_that_elects_nobody_violates_recovers() {
     assert_bites(15_000, &json!({"ready": false}), &["Recovers"]);
+}
+
+#[test]
+fn a_stop_may_leave_a_config_map_that_cannot_be_deleted() {
+    let refused = json!({"Refused": {"methods": ["DELETE"], "plurals": ["configmaps"], "is_gone": false}});
+    let plan = json!({
+        "name": "given", "clusters": 2, "replicas": 1, "quorum": true,
+        "payload": {"pods": 1, "grace_seconds": 30, "ends_in_ms": 500},
+        "faults": [
+            {"at_ms": 20_000, "lasts_ms": 25_000, "whose": "Leader", "fault": refused},
+            {"at_ms": 21_000, "lasts_ms": 1_000, "whose": "Leader", "fault": "Switchover"},
+        ],
+    });
+    // Long enough for `ComesBack`.
+    let (code, story) = show("110", &plan);
+    assert_eq!(code, Some(0), "{story}");
+    assert!(story.contains("ConfigMap default/settings is retained"), "{story}");
 }
