@@ -1,5 +1,5 @@
 //! What must hold in every world. The checks look at what truly runs, at what the API servers have, and at true time. Of
-//! what a node says of itself they use only its directive.
+//! what a node says of itself they use only its directive, and whether it is handing over.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flagship_k8s_api::{LOCAL_LEASE, LOCAL_LEASE_POLL};
 use flagship_node::{Directive, ResignReason};
-use flagship_types::{FleetConfig, quorum};
+use flagship_types::{FleetConfig, Role, Term, quorum};
 
 use crate::api::Sent;
 use crate::plan::Fault;
@@ -31,6 +31,8 @@ struct Member {
     excused_until: Duration,
     /// It leads, and nothing has justified a stop since.
     must_keep: bool,
+    /// The last term in which it began to hand over.
+    handover: Option<Term>,
 }
 
 pub(super) struct KeepsLead {
@@ -64,11 +66,19 @@ impl KeepsLead {
             if is_too_long || is_shut_down {
                 (member.excused_until, member.must_keep) = (now + self.lease, false);
             }
+            member.handover =
+                site.replicas.iter().find_map(|replica| handover(world, replica)).or(member.handover);
             match member.acting.and_then(|place| directive(world, &site.replicas[place])) {
                 Some(Directive::Run { .. }) if now >= member.excused_until => member.must_keep = true,
                 Some(Directive::Stop {
                     reason: ResignReason::Handover | ResignReason::Switchover, ..
                 }) => {
+                    member.must_keep = false;
+                }
+                // The replica that stored the handover lost its Lease before it could begin the stop.
+                Some(Directive::Stop { term, reason: ResignReason::Unfinished })
+                    if member.handover == Some(term) =>
+                {
                     member.must_keep = false;
                 }
                 _ => {}
@@ -120,4 +130,9 @@ impl Member {
 
 fn directive(world: &World, replica: &Replica) -> Option<Directive> {
     Some(world.network.node(replica.id)?.directive().borrow().clone())
+}
+
+fn handover(world: &World, replica: &Replica) -> Option<Term> {
+    let node = world.network.node(replica.id)?.snapshot();
+    (node.role == Role::Stopping && node.successor.is_some()).then_some(node.term)
 }
