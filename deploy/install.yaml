@@ -333,7 +333,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
-          # Typical use is 20 to 30 MiB and 0.2 % of a core. The memory limit allows for payloads of 1 MiB, which are
+          # The requests are enough for a few fleets at rest. The memory limit allows for payloads of 1 MiB, which are
           # parsed and compared in memory. There is no CPU limit: to its peers, a throttled daemon looks frozen.
           resources:
             requests:
