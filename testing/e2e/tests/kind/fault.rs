@@ -27,6 +27,8 @@ const RECOVERY: Duration = Duration::from_secs(60);
 const LINGER: Duration = Duration::from_secs(8);
 /// A payload that nobody touches answers all the time; on two busy cores an answer may be late.
 const UNTOUCHED: Duration = Duration::from_secs(2);
+/// A leader that receives nothing keeps renewing its lease until it closes the silent links (M16).
+const STILL_HEARD: Duration = Duration::from_secs(3);
 
 /// A fault of sheffield.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -210,7 +212,7 @@ impl Fault {
             object(!during.is_zero(), format!("both answered for {during:?} while one of them stood still"));
         }
         object(
-            row.created.is_some_and(|took| took > row.before.announced),
+            row.created.is_some_and(|took| took > row.last_heard + row.before.announced),
             format!("payload created after {:?}, announced were {:?}", row.created, row.before.announced),
         );
         match self.course(promise) {
@@ -271,6 +273,8 @@ impl Fault {
         let newyork = &lab.newyork;
         let struck = Instant::now();
         self.begin(lab).await?;
+        let last_heard =
+            struck.elapsed() + if self == Self::CutInbound { STILL_HEARD } else { Duration::ZERO };
         let mut dialled = Dialled::default();
         for _ in 0..3 {
             lab.dial_sheffield(&mut dialled).await?;
@@ -293,6 +297,7 @@ impl Fault {
             before,
             leader,
             protected_there,
+            last_heard,
             created: created.map(|at| at - struck),
             answered: answered.map(|at| at - struck),
             interruption: lab.clients.longest_silence(struck, now),
@@ -358,6 +363,7 @@ impl Fault {
             before,
             leader,
             protected_there: None,
+            last_heard: Duration::ZERO,
             created: created.map(|at| at - struck),
             answered: lab.clients.first(lab.newyork.address, struck).map(|at| at - struck),
             interruption: lab.clients.longest_silence(struck, now),

@@ -30,6 +30,8 @@ pub(crate) struct Row {
     pub(crate) leader: String,
     /// The condition `SplitBrainProtected` of the cluster that took over, with its reason.
     pub(crate) protected_there: Option<String>,
+    /// From the fault to the latest time at which voters can have heard the leader. The announced time counts from then.
+    pub(crate) last_heard: Duration,
     /// From the fault to the payload's Deployment on the other cluster's API server; `None`: it never came there.
     pub(crate) created: Option<Duration>,
     /// From the fault to the first HTTP answer of the other cluster's payload.
