@@ -55,9 +55,9 @@ const KINDS: &[Kind] = &[
     ("stall", |draft| draft.during_a_move(|draft| Fault::Stalled(draft.which()))),
 ];
 
-/// What of the status older definitions do not have.
-const NEWER_FIELDS: [&str; 5] =
-    ["vote.leaseDuration", "vote.stopGrace", "promise", "chosen", "replacedConfiguration"];
+/// Status fields that older CRDs lack. No CRD has had only part of a group.
+const NEWER_FIELDS: [&[&str]; 4] =
+    [&["vote.leaseDuration", "vote.stopGrace"], &["promise"], &["chosen"], &["replacedConfiguration"]];
 
 /// The names of all kinds of plans.
 fn names() -> Vec<&'static str> {
@@ -207,11 +207,12 @@ fn late(draft: &mut Draft) {
 
 fn definition(draft: &mut Draft) {
     let whose = draft.whose();
-    let first = draft.pick(&NEWER_FIELDS).to_owned();
-    let without = match draft.rng.random_range(0..2) {
-        0 => vec![first],
-        _ => NEWER_FIELDS.iter().map(ToString::to_string).collect(),
+    let group = draft.pick(&NEWER_FIELDS);
+    let fields = match draft.rng.random_range(0..2) {
+        0 => group.to_vec(),
+        _ => NEWER_FIELDS.concat(),
     };
+    let without = fields.into_iter().map(str::to_owned).collect();
     // There from the start, as when the image is upgraded and the definition is not.
     draft.add(0, SETTLED + SEASON, whose, Fault::OldDefinition { without });
     draft.some(|draft| Fault::Killed(draft.which()));
