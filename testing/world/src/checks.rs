@@ -107,7 +107,7 @@ struct Sight {
     epoch: Option<i64>,
     /// Whether the condition SplitBrainProtected is True.
     says_protected: bool,
-    /// Whether a webhook has ever blocked the deletion of ConfigMaps.
+    /// Whether a webhook has blocked the deletion of ConfigMaps since this member last became the leader.
     refused_config_maps: bool,
 }
 
@@ -368,6 +368,9 @@ impl Sight {
             let says_stopped =
                 (self.held.is_some() && held.is_none()) || (released.is_some() && released != self.released);
             let term = self.held;
+            if term.is_none() && held.is_some() {
+                self.refused_config_maps = false;
+            }
             self.epoch = status["epoch"].as_i64();
             (self.held, self.released) = (held, released);
             let conditions = status["conditions"].as_array().into_iter().flatten();

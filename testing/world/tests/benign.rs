@@ -1,13 +1,14 @@
 //! Regression tests: in each of these runs, a benign disturbance once made Flagship delete serving pods.
 
-use std::process::Command;
+mod common;
+
+use common::show;
 
 /// `drawn` guards against a change in how plans are drawn.
 fn does_no_harm(plan: &str, seed: u64, seconds: u64, drawn: &str) {
-    let arguments = ["show", "--plan", plan, "--seed", &seed.to_string(), "--seconds", &seconds.to_string()];
-    let output = Command::new(env!("CARGO_BIN_EXE_world")).args(arguments).output().expect("cargo built it");
-    let story = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{story}");
+    let (code, story) =
+        show(&["--plan", plan, "--seed", &seed.to_string(), "--seconds", &seconds.to_string()]);
+    assert_eq!(code, Some(0), "{story}");
     assert!(story.contains(drawn), "the seed no longer draws {drawn:?}:\n{story}");
 }
 

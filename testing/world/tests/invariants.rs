@@ -1,7 +1,8 @@
 //! The invariants hold with default settings, and those about outages fail with a harmful one.
 
-use std::process::Command;
+mod common;
 
+use common::show;
 use serde_json::{Value, json};
 
 /// Partitions a Quorum leader.
@@ -11,14 +12,11 @@ fn partition(lasts_ms: u64, spec: &Value) -> (Option<i32>, String) {
         "payload": {"pods": 1, "grace_seconds": 30, "ends_in_ms": 500},
         "faults": [{"at_ms": 25_000, "lasts_ms": lasts_ms, "whose": "Leader", "fault": {"Cut": "Both"}}],
     });
-    show("80", &plan)
+    run("80", &plan)
 }
 
-/// Returns the exit code of `world show`, and its output.
-fn show(seconds: &str, plan: &Value) -> (Option<i32>, String) {
-    let arguments = ["show", "--seed", "1", "--seconds", seconds, "--given", &plan.to_string()];
-    let output = Command::new(env!("CARGO_BIN_EXE_world")).args(arguments).output().expect("cargo built it");
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+fn run(seconds: &str, plan: &Value) -> (Option<i32>, String) {
+    show(&["--seed", "1", "--seconds", seconds, "--given", &plan.to_string()])
 }
 
 fn assert_bites(lasts_ms: u64, harmful: &Value, invariants: &[&str]) {
@@ -52,7 +50,17 @@ fn a_stop_may_leave_a_config_map_that_cannot_be_deleted() {
         ],
     });
     // Long enough for `ComesBack`.
-    let (code, story) = show("110", &plan);
+    let (code, story) = run("110", &plan);
     assert_eq!(code, Some(0), "{story}");
     assert!(story.contains("ConfigMap default/settings is retained"), "{story}");
+}
+
+#[test]
+fn the_next_replica_may_finish_a_handover() {
+    let (code, story) = show(&["--seed", "1105", "--seconds", "40"]);
+    assert_eq!(code, Some(0), "{story}");
+    assert!(
+        story.contains("a previous daemon process had started"),
+        "the seed no longer shows this:\n{story}"
+    );
 }
