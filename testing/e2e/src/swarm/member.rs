@@ -1,6 +1,7 @@
 //! One node of a swarm, and what a fleet of them shares.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -139,13 +140,13 @@ impl Place {
             seed: index as u64,
             votes_until: None,
         };
-        let Attachment { links, signer, events, detach, .. } = self.attachment;
+        let Attachment { links, signer, events, local, detach, .. } = self.attachment;
         let (node, told, _) = flagship_node::spawn(config, links, signer, events, Arc::new(Memory));
         tokio::spawn(log.clone().listen(name.clone(), told));
         if candidate {
             tokio::spawn(lead(node.clone()));
         }
-        Member { name, node, transport: self.transport, _detach: detach }
+        Member { name, local, node, transport: self.transport, _detach: detach }
     }
 
     fn transport_member(&self) -> MemberName {
@@ -183,6 +184,7 @@ async fn lead(node: NodeHandle) {
 /// A running node.
 pub(super) struct Member {
     pub(super) name: MemberName,
+    pub(super) local: SocketAddr,
     node: NodeHandle,
     transport: Transport,
     _detach: Detach,

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use flagship_node::State;
+use flagship_types::MemberName;
+use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
@@ -181,8 +183,8 @@ struct Swarm {
     members: Vec<Member>,
     /// The last ones first.
     victims: Vec<Victim>,
-    /// Kept to the end: dropping would say good-bye, or wait for who does nothing.
-    lost: Vec<(Member, Option<Frozen>)>,
+    /// Kept to the end, so that silent members stay silent.
+    lost: Vec<(MemberName, Option<Frozen>)>,
 }
 
 impl Swarm {
@@ -313,30 +315,38 @@ impl Swarm {
         self.all().filter(|member| member.leads()).count()
     }
 
-    fn lost_names(&self) -> Vec<flagship_types::MemberName> {
-        self.lost.iter().map(|(member, _)| member.name.clone()).collect()
+    fn lost_names(&self) -> Vec<MemberName> {
+        self.lost.iter().map(|(name, _)| name.clone()).collect()
     }
 
     /// Loses the last member, and waits until each of the others holds it Down. Gives how long each took.
     async fn lose(&mut self, loss: Loss, log: &Log) -> Result<Vec<Option<Duration>>> {
         let Some(Victim { member, thread }) = self.victims.pop() else { bail!("nobody is left to be lost") };
-        let name = member.name.clone();
+        let (name, local) = (member.name.clone(), member.local);
+        // Dropped with the runtime: its port closes then, and no task is left to tell the peers that it leaves.
+        thread.runtime().spawn(async move {
+            let _member = member;
+            std::future::pending::<()>().await;
+        });
         let at = Instant::now();
         match loss {
             Loss::Exit => {
                 drop(thread);
-                self.lost.push((member, None));
+                self.lost.push((name.clone(), None));
             }
             Loss::Silence => {
                 let (thaw, frozen) = std::sync::mpsc::channel::<()>();
                 // Its only thread waits here, so that neither timers nor sockets are served.
                 thread.runtime().spawn(async move { frozen.recv() });
-                self.lost.push((member, Some(Frozen { _thaw: thaw, _thread: thread })));
+                self.lost.push((name.clone(), Some(Frozen { _thaw: thaw, _thread: thread })));
             }
         }
         let observers: Vec<_> = self.all().map(|member| member.name.clone()).collect();
         let took = noticed(log, &name, &observers, at, NOTICE_LIMIT).await;
         sleep(SETTLE).await;
+        if loss == Loss::Exit {
+            ensure!(TcpStream::connect(local).await.is_err(), "{name} has ended, but its port is still open");
+        }
         // What is not in the log may have been told to nobody; the view itself is what counts.
         for (took, member) in took.iter().zip(self.all()) {
             let state = member.state_of(&name);
