@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::Parser as _;
 use flagship_cli::{Cli, Dispatched, Exit, dispatch_captured};
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_payload::{
     ApplyOptions, CALL_TIMEOUT, Catalog, Cluster, Denied, Kind, Owner, Permits, Progress, Purpose, Reach,
     SourceText, Tracker, WritePermit,

@@ -4,7 +4,7 @@ use std::fs;
 
 use clap::Parser as _;
 use flagship_cli::Cli;
-use flagship_k8s_api::MultiClusterSpec;
+use flagship_k8s_api::internal::MultiClusterSpec;
 use serde_json::{Value, json};
 
 use crate::page::Page;

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use clap::Parser as _;
 use flagship_cli::{Cli, Dispatched, Exit, dispatch_captured};
-use flagship_k8s_api::{MultiCluster, crd};
+use flagship_k8s_api::crd;
+use flagship_k8s_api::internal::MultiCluster;
 use regex::Regex;
 use serde_json::{Value, json};
 

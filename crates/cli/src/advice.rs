@@ -1,6 +1,7 @@
 //! The warnings and remedies in a daemon's status.
 
-use flagship_k8s_api::{MultiClusterStatus, WarningStatus};
+use flagship_k8s_api::WarningStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::hints::for_cluster;
@@ -40,7 +41,8 @@ pub(crate) fn without_check<'a>(status: &MultiClusterStatus, condition: &'a Cond
 
 /// Reads the same from prose. Older daemons write nothing else, and an older CRD drops the structured fields.
 mod older_daemons {
-    use flagship_k8s_api::{ConditionType, MultiClusterStatus, WarningStatus, conditions};
+    use flagship_k8s_api::internal::MultiClusterStatus;
+    use flagship_k8s_api::{ConditionType, WarningStatus, conditions};
 
     pub(super) fn warnings(status: &MultiClusterStatus) -> Vec<WarningStatus> {
         let ready = conditions::get(&status.conditions, ConditionType::Ready);

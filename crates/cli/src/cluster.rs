@@ -3,7 +3,8 @@
 use std::future::Future;
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{ConditionType, conditions};
 use flagship_k8s_client::{LOGIN_TIMEOUT, LoadError, log_in, retrying_when_throttled, shown_path};
 use flagship_types::{Callsign, with_causes};
 use futures::StreamExt as _;

@@ -1,7 +1,8 @@
 //! A member's database object, read through its preset with the user's credentials.
 
 use flagship_database::{Names, Observation, Preset, Site};
-use flagship_k8s_api::{DatabaseSpec, MULTICLUSTER_LABEL};
+use flagship_k8s_api::MULTICLUSTER_LABEL;
+use flagship_k8s_api::internal::DatabaseSpec;
 use flagship_payload::Manifest;
 use kube::core::ApiResource;
 use serde_json::Value;

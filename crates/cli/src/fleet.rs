@@ -1,6 +1,7 @@
 //! `flagship fleet`: an operator's word, written as an annotation on the objects, where each daemon reads it.
 
-use flagship_k8s_api::{ADMIT_ANNOTATION, Command, FIELD_MANAGER, FORGET_ANNOTATION, MultiCluster};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{ADMIT_ANNOTATION, Command, FIELD_MANAGER, FORGET_ANNOTATION};
 use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;

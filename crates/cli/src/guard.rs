@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, conditions};
 use flagship_payload::{ApiError, Cluster, Plan};
 use serde::Serialize;
 

@@ -1,7 +1,8 @@
 //! Who would take over if the leader failed now, and why the others would not: one answer for `explain`, `check` and a
 //! switchover that is refused.
 
-use flagship_k8s_api::{ConditionType, MemberStatus, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, MemberStatus, conditions};
 
 /// The members that may follow the leader, by its word.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use flagship_k8s_api::{MultiCluster, lease_name, process_lease_of};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{lease_name, process_lease_of};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::coordination::v1::Lease;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{MemberStatus, MultiCluster, MultiClusterStatus, ObjectState};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{MemberStatus, ObjectState};
 use flagship_types::format_duration;
 use jiff::Timestamp;
 

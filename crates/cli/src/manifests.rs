@@ -1,6 +1,6 @@
 //! The payload of a MultiCluster as its cluster has it, read as the daemon reads it.
 
-use flagship_k8s_api::MultiClusterSpec;
+use flagship_k8s_api::internal::MultiClusterSpec;
 use flagship_payload::{Manifest, Owner, Plan, Reach, parse};
 
 use crate::cluster::Cluster;

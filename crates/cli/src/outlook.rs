@@ -1,6 +1,7 @@
 //! Whether a failover would succeed right now: the one verdict of `explain` and `check`.
 
-use flagship_k8s_api::{ConditionType, Durability, MultiClusterSpec, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::{MultiClusterSpec, MultiClusterStatus};
+use flagship_k8s_api::{ConditionType, Durability, conditions};
 use flagship_types::quorum::majority;
 
 use crate::guard;

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flagship_k8s_api::{
-    MIN_AVAILABLE_ANNOTATION, MULTICLUSTER_LABEL, MultiCluster, ObjectState, owner_label,
-};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{MIN_AVAILABLE_ANNOTATION, MULTICLUSTER_LABEL, ObjectState, owner_label};
 use flagship_payload::Manifest;
 use futures::{StreamExt as _, stream};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flagship_k8s_api::{MultiClusterSpec, Settings};
+use flagship_k8s_api::internal::{MultiClusterSpec, Settings};
 use flagship_node::{
     Directive, DurableRecord, LinkEvent, LinkId, Links, LocalHello, MemberSnapshot, PeerHello, PeerMessage,
     Snapshot, State, Store, StoreError,

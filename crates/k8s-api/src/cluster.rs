@@ -2,7 +2,7 @@
 
 use flagship_types::{Callsign, MemberName, PeerAddress};
 
-use crate::{MultiCluster, Settings};
+use crate::internal::{MultiCluster, Settings};
 
 /// What a daemon is told once for all fleets that use its cluster's identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,22 +21,23 @@ impl ClusterSettings {
     pub fn new(name: MemberName) -> Self {
         Self { name, address: None, peers: Vec::new() }
     }
+}
 
+impl Settings {
     /// Fills in the addresses that the spec of a scoped fleet leaves out.
-    pub fn complete(&self, mut settings: Settings) -> Settings {
-        if !settings.callsign.is_scoped() {
-            return settings;
+    pub fn in_cluster(mut self, cluster: &ClusterSettings) -> Self {
+        if !self.callsign.is_scoped() {
+            return self;
         }
-        if settings.advertised.is_none() && settings.service.is_none() {
-            settings.advertised.clone_from(&self.address);
+        if self.advertised.is_none() && self.service.is_none() {
+            self.advertised.clone_from(&cluster.address);
         }
-        if settings.seeds.is_empty() {
+        if self.seeds.is_empty() {
             // All clusters may be given the same list.
-            settings
-                .seeds
-                .extend(self.peers.iter().filter(|peer| Some(*peer) != self.address.as_ref()).cloned());
+            self.seeds
+                .extend(cluster.peers.iter().filter(|peer| Some(*peer) != cluster.address.as_ref()).cloned());
         }
-        settings
+        self
     }
 }
 
@@ -74,7 +75,7 @@ mod tests {
         let address = |host| PeerAddress::parse(host, 9990).unwrap();
         let mut cluster = ClusterSettings::new("east".parse().unwrap());
         (cluster.address, cluster.peers) = (Some(address("east")), vec![address("east"), address("west")]);
-        let settings = cluster.complete(object.settings().unwrap());
+        let settings = object.settings().unwrap().in_cluster(&cluster);
         assert_eq!(settings.callsign.as_str(), object.fleet());
         let host = |address: &PeerAddress| address.host().to_owned();
         (settings.advertised.as_ref().map(host), settings.seeds.iter().map(host).collect())

@@ -5,7 +5,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 };
 use kube::CustomResourceExt as _;
 
-use crate::{MultiCluster, MultiClusterStatus};
+use crate::internal::{MultiCluster, MultiClusterStatus};
 
 /// A new callsign together with a new payload is another application under the same name. Refusing the write keeps the
 /// first one's spec, which no daemon could restore. An object that has never seen a leader has nothing to lose.

@@ -2,14 +2,20 @@
 
 #![allow(unreachable_pub, reason = "KubeSchema derives a private copy of the struct")]
 
+use std::time::Duration;
+
+use flagship_types::parse_duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::settings::FieldError;
-use crate::spec::{Mode, MultiClusterSpec};
+use crate::health::HealthSettings;
+use crate::settings::{FieldError, duration};
+use crate::spec::{DURATION, Mode, MultiClusterSpec};
 
+/// Longer than the operator needs for a restart or a local failover.
+const DEFAULT_FAILOVER_TIMEOUT: Duration = Duration::from_secs(45);
 const ONE_PRESET: &str = "set exactly one of preset and presetConfigMap";
 pub(crate) const NEEDS_QUORUM: &str = "a database fails over without loss only in Quorum mode: set election.mode to Quorum, or \
     set database.durability to Asynchronous";
@@ -38,11 +44,29 @@ pub struct DatabaseSpec {
     /// lost. Strict: they hang while it is lost. Asynchronous: they never wait, and a failover needs force-lead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
+    /// How long the primary may be unable to commit before an in-sync standby takes over. 0s disables this failover.
+    /// Default 45s, or health.promoteTimeout if that is shorter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32), regex(pattern = DURATION))]
+    #[x_kube(validation = Rule::new("duration(self) == duration('0s') || (duration(self) >= duration('1s') && duration(self) <= duration('24h'))").message("must be 0s, or between 1s and 24h"))]
+    pub failover_timeout: Option<String>,
+    /// Whether the daemon rewinds this member's copy after a failover that lost no acknowledged commit, so that it
+    /// becomes the standby. It needs permission for pods/exec, and never rebuilds a copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_rewind: bool,
 }
 
 impl DatabaseSpec {
     /// The key of the preset in its ConfigMap.
     pub const PRESET_KEY: &str = "preset.yaml";
+
+    /// How long the primary may be unable to commit; `None`: without limit.
+    pub fn failover_after(&self, health: &HealthSettings) -> Option<Duration> {
+        match self.failover_timeout.as_deref().and_then(|text| parse_duration(text).ok()) {
+            Some(timeout) => Some(timeout).filter(|timeout| !timeout.is_zero()),
+            None => health.promote_timeout.map(|timeout| timeout.min(DEFAULT_FAILOVER_TIMEOUT)),
+        }
+    }
 }
 
 /// Whether commits wait for the other cluster.
@@ -92,6 +116,31 @@ pub struct DatabaseStatus {
     /// What is wrong with the database in this cluster, each with its remedy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
+    /// What should be changed in this cluster, each with its remedy. Unlike problems, these block nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// Present in the leader's status while its database cannot commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commits_stopped: Option<CommitsStoppedStatus>,
+    /// Whether the operator is about to restart this member's copy, as it does after a promotion.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart_pending: bool,
+}
+
+/// Why the leader's database cannot commit, and what happens next.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CommitsStoppedStatus {
+    /// PrimaryDown, PrimaryBehind, WaitingForStandby, WaitingForReplica or Promoting.
+    pub reason: String,
+    /// The cause, and what ends it.
+    pub message: String,
+    /// When commits stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
+    /// When the standby takes over, unless commits resume first. Absent if no failover is scheduled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover_at: Option<Time>,
 }
 
 /// One member's copy of the database.
@@ -109,19 +158,34 @@ pub struct DatabaseMemberStatus {
     /// 30 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_bytes: Option<i64>,
+    /// Why the database does not move away from a working primary: ReplayPaused, ReplayBehind or ParametersTooLow for a
+    /// standby, and ArchiveFailing for the primary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub move_blocked: Option<String>,
+    /// Whether it may have acknowledged commits that the primary lacks. Present only in the leader's status.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_ahead: bool,
 }
 
 impl DatabaseStatus {
     /// The spec that it was written for.
     pub fn spec(&self) -> DatabaseSpec {
         let Self { name, preset, preset_config_map, durability, .. } = self.clone();
-        DatabaseSpec { preset, preset_config_map, name, durability: Some(durability) }
+        DatabaseSpec {
+            preset,
+            preset_config_map,
+            name,
+            durability: Some(durability),
+            ..DatabaseSpec::default()
+        }
     }
 }
 
 impl MultiClusterSpec {
     pub(crate) fn check_database(&self, wrong: &mut Vec<FieldError>) {
         let Some(database) = &self.database else { return };
+        let (path, range) = ("spec.database.failoverTimeout", Duration::ZERO..=Duration::from_secs(86_400));
+        duration(path, &database.failover_timeout, DEFAULT_FAILOVER_TIMEOUT, range, wrong);
         let waits = database.durability != Some(Durability::Asynchronous);
         let rules = [
             (database.preset.is_some() == database.preset_config_map.is_some(), ONE_PRESET),

@@ -1,6 +1,7 @@
 //! Where a payload is applied, and with whose rights.
 
-use crate::{ApplySpec, Fencing, FieldError, KubeConfigRef, Mode, MultiClusterSpec};
+use crate::internal::MultiClusterSpec;
+use crate::{ApplySpec, Fencing, FieldError, KubeConfigRef, Mode};
 
 /// Where a payload is applied, and with whose rights.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -32,24 +32,27 @@ impl Drain {
         Self { reason: reason.into(), term }
     }
 
-    /// Any value drains the member: one that is not the expected JSON counts as an empty one.
-    pub fn of(object: &MultiCluster) -> Option<Self> {
-        object
-            .annotations()
-            .get(DRAINED_ANNOTATION)
-            .map(|value| serde_json::from_str(value).unwrap_or_default())
-    }
-
-    /// Whether the daemon that wrote this status enforces a drain.
-    pub fn is_confirmed(status: &MultiClusterStatus) -> bool {
-        conditions::get(&status.conditions, ConditionType::Leading)
-            .is_some_and(|leading| leading.message.contains(Self::CONFIRMATION))
-    }
-
     /// The annotation's value.
     pub fn to_value(&self) -> String {
         // A string and a number always serialize.
         serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+impl MultiCluster {
+    /// Any value drains the member: one that is not the expected JSON counts as an empty one.
+    pub fn drain(&self) -> Option<Drain> {
+        self.annotations()
+            .get(DRAINED_ANNOTATION)
+            .map(|value| serde_json::from_str(value).unwrap_or_default())
+    }
+}
+
+impl MultiClusterStatus {
+    /// Whether the daemon that wrote this status enforces a drain.
+    pub fn confirms_drain(&self) -> bool {
+        conditions::get(&self.conditions, ConditionType::Leading)
+            .is_some_and(|leading| leading.message.contains(Drain::CONFIRMATION))
     }
 }
 
@@ -62,13 +65,13 @@ mod tests {
         let read = |value: &str| {
             let mut object = MultiCluster::default();
             object.annotations_mut().insert(DRAINED_ANNOTATION.into(), value.into());
-            Drain::of(&object)
+            object.drain()
         };
         let drain = Drain::new("new \"racks\"", Some(7));
         assert_eq!(read(&drain.to_value()), Some(drain));
         for value in ["", "true", r#"{"term":"x"}"#] {
             assert_eq!(read(value), Some(Drain::default()), "{value}");
         }
-        assert_eq!(Drain::of(&MultiCluster::default()), None);
+        assert_eq!(MultiCluster::default().drain(), None);
     }
 }

@@ -8,6 +8,7 @@ pub mod conditions;
 mod configuration;
 mod crd;
 mod database;
+mod deprecated;
 mod destination;
 mod drain;
 #[allow(unreachable_pub, reason = "as below")]
@@ -39,7 +40,11 @@ pub use cluster::ClusterSettings;
 pub use conditions::ConditionType;
 pub use configuration::{ConfigurationStatus, PauseStatus};
 pub use crd::{crd, crd_yaml};
-pub use database::{DatabaseMemberStatus, DatabaseSpec, DatabaseStatus, Durability};
+pub use database::Durability;
+pub use deprecated::{
+    DatabaseMemberStatus, DatabaseSpec, DatabaseStatus, MultiCluster, MultiClusterSpec, MultiClusterStatus,
+    Settings,
+};
 pub use destination::Destination;
 pub use drain::{DRAINED_ANNOTATION, Drain};
 pub use follow::Follow;
@@ -67,13 +72,21 @@ pub use replicas::{
     process_lease_of,
 };
 pub use serving::{MIN_AVAILABLE_ANNOTATION, ServingStatus, WorkloadStatus};
-pub use settings::{ApplySettings, FieldError, PayloadSource, ServiceKey, Settings, SourceKind};
+pub use settings::{ApplySettings, FieldError, PayloadSource, ServiceKey, SourceKind};
 pub use spec::{
     ApplySpec, DEFAULT_PORT, DeletionPolicy, ElectionSpec, Failback, Fencing, KeyRef, KubeConfigRef,
-    KubeConfigSpec, MembershipSpec, Mode, MultiCluster, MultiClusterSpec, PayloadFrom, ServiceRef,
+    KubeConfigSpec, MembershipSpec, Mode, PayloadFrom, ServiceRef,
 };
 pub use status::{
     FailedLead, HistoryEntry, InventoryEntry, JobRun, KeptObject, LeadPhases, MemberCounts, MemberStatus,
-    MultiClusterStatus, ObjectState, PromiseStatus, UnfencedLead, VoteStatus, WorstCaseStatus,
-    exact_duration,
+    ObjectState, PromiseStatus, UnfencedLead, VoteStatus, WorstCaseStatus, exact_duration,
 };
+
+/// For the crates of this workspace, and unstable. It has the resource's current types, from which the CRD is generated.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::database::{CommitsStoppedStatus, DatabaseMemberStatus, DatabaseSpec, DatabaseStatus};
+    pub use crate::settings::Settings;
+    pub use crate::spec::{MultiCluster, MultiClusterSpec};
+    pub use crate::status::MultiClusterStatus;
+}

@@ -72,7 +72,8 @@ fn rounded_up(time: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ElectionSpec, Mode, MultiClusterSpec};
+    use crate::internal::MultiClusterSpec;
+    use crate::{ElectionSpec, Mode};
 
     fn checked(lease_ms: u64, stop_grace_ms: u64) -> Result<(), FieldError> {
         check(Duration::from_millis(lease_ms), Duration::from_millis(stop_grace_ms))

@@ -8,8 +8,9 @@ use flagship_types::{Callsign, FleetConfig, MemberName, PeerAddress, Rank, parse
 use crate::database::DatabaseSpec;
 use crate::health::HealthSettings;
 use crate::hooks::HookSettings;
+use crate::internal::{MultiCluster, MultiClusterSpec};
 use crate::spec::DEFAULT_PORT;
-use crate::{Destination, Failback, Fencing, Follow, KeyRef, Mode, MultiCluster, MultiClusterSpec};
+use crate::{Destination, Failback, Fencing, Follow, KeyRef, Mode};
 
 /// A field of the spec that the schema let through and that cannot be used. Shown as a Stalled condition.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

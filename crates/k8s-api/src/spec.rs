@@ -3,11 +3,11 @@
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-use crate::MultiClusterStatus;
 use crate::database::{DatabaseSpec, NEEDS_QUORUM, NOT_REMOTE};
 use crate::follow::Follow;
 use crate::health::HealthSpec;
 use crate::hooks::HooksSpec;
+use crate::internal::MultiClusterStatus;
 
 /// Go's form of a duration, without sign: `500ms`, `3s`, `1m30s`, `0`.
 pub(crate) const DURATION: &str = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$";
@@ -164,7 +164,7 @@ pub struct MultiClusterSpec {
 /// The port of a member that names none.
 pub const DEFAULT_PORT: i64 = 9990;
 
-fn default_port() -> i64 {
+pub(crate) fn default_port() -> i64 {
     DEFAULT_PORT
 }
 

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use flagship_k8s_api::{MultiCluster, MultiClusterStatus, crd, crd_yaml};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{crd, crd_yaml};
 use serde_json::{Value, json};
 
 fn schema() -> Value {
@@ -140,7 +141,7 @@ fn what_the_schema_lets_through_is_named_by_its_path() {
         "membership": { "beatInterval": "1h" },
         "payloadFrom": [{}],
     });
-    let spec: flagship_k8s_api::MultiClusterSpec = serde_json::from_value(spec).unwrap();
+    let spec: flagship_k8s_api::internal::MultiClusterSpec = serde_json::from_value(spec).unwrap();
     let wrong = spec.settings().unwrap_err();
     let paths: Vec<&str> = wrong.iter().map(|error| error.path.as_str()).collect();
     let expected = [
@@ -161,7 +162,10 @@ fn a_service_is_looked_at_only_without_an_address() {
     let settings = |address: Option<&str>, namespace: Option<&str>| {
         let spec = json!({"callsign": "f", "serviceAddress": address,
             "serviceRef": {"name": "multi-cluster-service", "namespace": namespace}});
-        serde_json::from_value::<flagship_k8s_api::MultiClusterSpec>(spec).unwrap().settings().unwrap()
+        serde_json::from_value::<flagship_k8s_api::internal::MultiClusterSpec>(spec)
+            .unwrap()
+            .settings()
+            .unwrap()
     };
     assert_eq!(settings(Some("10.0.0.1"), Some("x")).service, None, "serviceAddress wins");
     let service = settings(None, Some("x")).service.unwrap();

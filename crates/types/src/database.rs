@@ -108,13 +108,83 @@ pub struct DatabaseReport {
     pub role: DatabaseRole,
     /// It can take part in a planned move now.
     pub ready: bool,
+    /// The end of a standby's log, while it is not connected to the primary.
+    pub disconnected_at: Option<LogPosition>,
+    /// Why the database should not move away from a working primary.
+    pub obstacle: Option<MoveObstacle>,
+    /// Why the leader's copy gives up the lead.
+    pub failure: Option<DatabaseFailure>,
+    /// The settings that a standby needs at least as high as the primary, in the preset's order; 0 if unknown.
+    pub limits: [u32; Self::MAX_LIMITS],
+    /// The id of the primary that this copy replaced while it was in sync, until that one follows; otherwise 0.
+    pub replaced: u64,
 }
 
 impl DatabaseReport {
-    /// From all its fields.
+    /// How many settings [`Self::limits`] has.
+    pub const MAX_LIMITS: usize = 8;
+
+    /// The other fields are empty.
     pub fn new(id: u64, instance: u64, role: DatabaseRole, ready: bool) -> Self {
-        Self { id, instance, role, ready }
+        Self { id, instance, role, ready, ..Self::default() }
     }
+}
+
+/// A place in a database's log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[non_exhaustive]
+pub struct LogPosition {
+    /// Increases with every promotion; 0 if the database has no timelines.
+    pub timeline: u64,
+    /// Increases with every write.
+    pub offset: u64,
+}
+
+impl LogPosition {
+    /// From its fields.
+    pub fn new(timeline: u64, offset: u64) -> Self {
+        Self { timeline, offset }
+    }
+}
+
+/// Why a move would interrupt commits for longer than usual.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum MoveObstacle {
+    /// The standby does not apply the log that it receives.
+    ReplayPaused,
+    /// The standby has much of the log left to apply.
+    ReplayBehind,
+    /// One of the standby's settings is lower than the primary's.
+    ParametersTooLow,
+    /// The primary cannot archive its log, which a demotion waits for.
+    ArchiveFailing,
+}
+
+impl MoveObstacle {
+    /// Every obstacle.
+    pub const ALL: &[Self] =
+        &[Self::ReplayPaused, Self::ReplayBehind, Self::ParametersTooLow, Self::ArchiveFailing];
+
+    /// Its name in the status.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::ReplayPaused => "ReplayPaused",
+            Self::ReplayBehind => "ReplayBehind",
+            Self::ParametersTooLow => "ParametersTooLow",
+            Self::ArchiveFailing => "ArchiveFailing",
+        }
+    }
+}
+
+/// Why a leader's copy cannot stay the primary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum DatabaseFailure {
+    /// It has been unable to commit for too long.
+    Unavailable,
+    /// It may lack acknowledged commits that the standby has.
+    Behind,
 }
 
 /// What the election lets a member do with its copy.

@@ -1,9 +1,12 @@
 //! The in-sync set and a member's database report, to protobuf and back.
 
-use flagship_types::{DatabaseCopy, DatabaseReport, DatabaseRole, InSyncSet};
+use flagship_types::{
+    DatabaseCopy, DatabaseFailure, DatabaseReport, DatabaseRole, InSyncSet, LogPosition, MoveObstacle,
+};
 
+use crate::DecodeError;
 use crate::fields::member;
-use crate::{DecodeError, pb};
+use crate::internal::pb;
 
 const ROLES: [(DatabaseRole, pb::DatabaseRole); 6] = [
     (DatabaseRole::Primary, pb::DatabaseRole::Primary),
@@ -12,6 +15,16 @@ const ROLES: [(DatabaseRole, pb::DatabaseRole); 6] = [
     (DatabaseRole::Halted, pb::DatabaseRole::Halted),
     (DatabaseRole::Diverged, pb::DatabaseRole::Diverged),
     (DatabaseRole::Unrelated, pb::DatabaseRole::Unrelated),
+];
+const OBSTACLES: [(MoveObstacle, pb::MoveObstacle); 4] = [
+    (MoveObstacle::ReplayPaused, pb::MoveObstacle::ReplayPaused),
+    (MoveObstacle::ReplayBehind, pb::MoveObstacle::ReplayBehind),
+    (MoveObstacle::ParametersTooLow, pb::MoveObstacle::ParametersTooLow),
+    (MoveObstacle::ArchiveFailing, pb::MoveObstacle::ArchiveFailing),
+];
+const FAILURES: [(DatabaseFailure, pb::DatabaseFailure); 2] = [
+    (DatabaseFailure::Unavailable, pb::DatabaseFailure::Unavailable),
+    (DatabaseFailure::Behind, pb::DatabaseFailure::Behind),
 ];
 
 pub(crate) fn encode_set(set: &InSyncSet) -> pb::InSyncSet {
@@ -47,11 +60,40 @@ pub(crate) fn decode_set(sent: &pb::InSyncSet) -> Result<Box<InSyncSet>, DecodeE
 }
 
 pub(crate) fn encode_report(report: DatabaseReport) -> pb::DatabaseReport {
-    let role = ROLES.iter().find(|(own, _)| *own == report.role).map(|(_, sent)| *sent).unwrap_or_default();
-    pb::DatabaseReport { id: report.id, role: role.into(), instance: report.instance, ready: report.ready }
+    let used = report.limits.iter().rposition(|limit| *limit != 0).map_or(0, |last| last + 1);
+    pb::DatabaseReport {
+        id: report.id,
+        role: encode_variant(&ROLES, Some(report.role)),
+        instance: report.instance,
+        ready: report.ready,
+        disconnected_at: report
+            .disconnected_at
+            .map(|end| pb::LogPosition { timeline: end.timeline, offset: end.offset }),
+        obstacle: encode_variant(&OBSTACLES, report.obstacle),
+        failure: encode_variant(&FAILURES, report.failure),
+        limits: report.limits[..used].to_vec(),
+        replaced: report.replaced,
+    }
 }
 
-pub(crate) fn decode_report(report: pb::DatabaseReport) -> DatabaseReport {
-    let role = ROLES.iter().find(|(_, sent)| *sent == report.role()).map(|(own, _)| *own).unwrap_or_default();
-    DatabaseReport::new(report.id, report.instance, role, report.ready)
+pub(crate) fn decode_report(sent: &pb::DatabaseReport) -> DatabaseReport {
+    let role = decode_variant(&ROLES, &sent.role()).unwrap_or_default();
+    let mut report = DatabaseReport::new(sent.id, sent.instance, role, sent.ready);
+    report.disconnected_at = sent.disconnected_at.map(|end| LogPosition::new(end.timeline, end.offset));
+    report.obstacle = decode_variant(&OBSTACLES, &sent.obstacle());
+    report.failure = decode_variant(&FAILURES, &sent.failure());
+    report.limits.iter_mut().zip(&sent.limits).for_each(|(own, sent)| *own = *sent);
+    report.replaced = sent.replaced;
+    report
+}
+
+fn encode_variant<Own: Copy + PartialEq, Sent: Copy + Into<i32>>(
+    all: &[(Own, Sent)],
+    value: Option<Own>,
+) -> i32 {
+    all.iter().find(|(own, _)| Some(*own) == value).map_or(0, |(_, sent)| (*sent).into())
+}
+
+fn decode_variant<Own: Copy, Sent: PartialEq>(all: &[(Own, Sent)], value: &Sent) -> Option<Own> {
+    all.iter().find(|(_, sent)| sent == value).map(|(own, _)| *own)
 }

@@ -7,8 +7,9 @@ use flagship_types::{ConfigVersion, Failback, FleetConfig, MemberName, Mode, Pau
 
 use crate::fields::{from_millis, member, millis_up, optional_member, text_of};
 use crate::frame::shorten;
-use crate::pb::election_message::Kind;
-use crate::{DecodeError, database, pb, preflight};
+use crate::internal::pb;
+use crate::internal::pb::election_message::Kind;
+use crate::{DecodeError, database, preflight};
 
 /// Why a leader does not give its lead to a member that asks for it, as the sentence that travels and that people read.
 pub fn handover_refusal(because: &NotNow) -> &str {

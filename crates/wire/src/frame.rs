@@ -5,9 +5,10 @@ use flagship_types::{Callsign, CloseCode, Epoch, MemberName, PeerAddress};
 use crate::beats::Regular;
 use crate::codec::Content;
 use crate::fields::{member, optional_address, text_of};
+use crate::internal::pb;
+use crate::internal::pb::frame::Kind;
 use crate::membership::to_message;
-use crate::pb::frame::Kind;
-use crate::{DecodeError, Frame, PeerMessage, pb};
+use crate::{DecodeError, Frame, PeerMessage};
 
 /// The largest frame in either direction: 64 times the largest record, and small enough that a hostile peer
 /// costs little.

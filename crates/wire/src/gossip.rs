@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flagship_election::{PayloadGossip, WorkingState};
 use flagship_types::{Epoch, Term};
 
-use crate::pb;
+use crate::internal::pb;
 
 pub(crate) fn encode(gossip: &PayloadGossip) -> pb::PayloadGossip {
     let state = gossip.state.as_deref().map(|state| {

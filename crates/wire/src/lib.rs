@@ -10,6 +10,7 @@ mod fields;
 mod frame;
 mod gossip;
 mod membership;
+pub mod pb;
 mod preflight;
 mod statement;
 
@@ -30,11 +31,15 @@ use flagship_election::PreflightMessage;
 use flagship_membership::{Proof, Record, Signed};
 use flagship_types::MemberName;
 
-/// The generated messages and the gRPC client and server of the service `flagship.v1.Fleet`.
-#[allow(missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::pedantic)]
-#[rustfmt::skip]
-pub mod pb {
-    include!("generated/flagship.v1.rs");
+/// For the crates of this workspace, and unstable.
+#[doc(hidden)]
+pub mod internal {
+    /// The current messages.
+    #[allow(missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::pedantic)]
+    #[rustfmt::skip]
+    pub mod pb {
+        include!("generated/flagship.v1.rs");
+    }
 }
 
 /// A message between two members, in the words of the cores.

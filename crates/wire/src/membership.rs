@@ -7,9 +7,10 @@ use prost::Message as _;
 use crate::fields::{
     address, from_micros, member, micros, micros_up, optional_address, optional_member, text_of,
 };
-use crate::pb::membership_message::Kind;
+use crate::internal::pb;
+use crate::internal::pb::membership_message::Kind;
 use crate::statement::{from_accusation, from_delta, from_record, to_accusation, to_delta, to_record};
-use crate::{DecodeError, database, pb};
+use crate::{DecodeError, database};
 
 /// The longest encoded metadata: it is spread to every member, so its owner must keep it short.
 pub const MAX_METADATA_BYTES: usize = 1024;
@@ -338,7 +339,7 @@ impl TryFrom<pb::Metadata> for Metadata {
             standby_replica: metadata.standby_replica,
             payload_unready: metadata.payload_unready,
             guarded: metadata.guarded,
-            database: metadata.database.map(database::decode_report),
+            database: metadata.database.as_ref().map(database::decode_report),
             takeover_seconds: u8::try_from(metadata.takeover_seconds).unwrap_or(u8::MAX),
         })
     }

@@ -2,10 +2,11 @@
 
 use flagship_election::{Message, PreflightMessage, Verdict};
 
+use crate::PeerMessage;
 use crate::frame::shorten;
-use crate::pb::PreflightResult;
-use crate::pb::election_message::Kind;
-use crate::{PeerMessage, pb};
+use crate::internal::pb;
+use crate::internal::pb::PreflightResult;
+use crate::internal::pb::election_message::Kind;
 
 pub(crate) fn encode(message: &PreflightMessage) -> Kind {
     let (id, verdict) = match message {

@@ -6,9 +6,10 @@ use flagship_membership::{Accusation, Message, Proof, Record, Signed, Statement}
 use flagship_types::{Callsign, Epoch, Incarnation, MemberName};
 use prost::Message as _;
 
+use crate::DecodeError;
 use crate::fields::member;
+use crate::internal::pb;
 use crate::membership::from_evidence;
-use crate::{DecodeError, pb};
 
 /// The most records and accusations in one message together. With leaves of usual size they fill most of a frame.
 pub const MAX_STATEMENTS: usize = 64;

@@ -12,10 +12,11 @@ use flagship_types::{
     Callsign, CloseCode, ConfigVersion, Epoch, Failback, FleetConfig, Health, Incarnation, MemberName,
     Metadata, Mode, Pause, PeerAddress, Rank, Role, Term,
 };
+use flagship_wire::internal::pb;
 use flagship_wire::{
     Close, Frame, Hello, Incoming, MAX_FRAME_BYTES, MAX_LEAF_BYTES, MAX_SENTENCE_BYTES, MAX_SIGNATURE_BYTES,
     MAX_STATEMENT_BYTES, MAX_STATEMENTS, PeerMessage, StatementKind, close_frame, decode, decode_from,
-    hello_frame, message_frame, pb, signed_at_ms, signing_input, statement_bytes,
+    hello_frame, message_frame, signed_at_ms, signing_input, statement_bytes,
 };
 use proptest::prelude::*;
 use prost::Message as _;

@@ -12,14 +12,15 @@ use flagship_membership::{
     Verdict,
 };
 use flagship_types::{
-    Callsign, CloseCode, ConfigVersion, DatabaseCopy, DatabaseReport, DatabaseRole, Epoch, Failback,
-    FleetConfig, Health, InSyncSet, Incarnation, MemberName, Metadata, Mode, Pause, PeerAddress, Rank, Role,
-    Term,
+    Callsign, CloseCode, ConfigVersion, DatabaseCopy, DatabaseFailure, DatabaseReport, DatabaseRole, Epoch,
+    Failback, FleetConfig, Health, InSyncSet, Incarnation, LogPosition, MemberName, Metadata, Mode,
+    MoveObstacle, Pause, PeerAddress, Rank, Role, Term,
 };
+use flagship_wire::internal::pb;
 use flagship_wire::{
     Close, DecodeError, Frame, Hello, Incoming, MAX_DIGEST_BITS, MAX_FRAME_BYTES, MAX_LEAF_BYTES,
     MAX_SENTENCE_BYTES, MAX_SIGNATURE_BYTES, MAX_STATEMENTS, PeerMessage, close_frame, decode, decode_from,
-    hello_frame, message_frame, pb, statement_bytes,
+    hello_frame, message_frame, statement_bytes,
 };
 use pb::frame::Kind;
 use proptest::collection::vec;
@@ -112,7 +113,15 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                 ]
                 .get(usize::from(takeover_seconds % 8))
                 .map(|role| {
-                    DatabaseReport::new(!u64::from(takeover_seconds), 7, *role, takeover_seconds > 99)
+                    let (number, choice) = (u64::from(takeover_seconds), usize::from(takeover_seconds));
+                    let mut report = DatabaseReport::new(!number, 7, *role, takeover_seconds > 99);
+                    report.disconnected_at = (number % 3 == 0).then(|| LogPosition::new(number, !number));
+                    report.obstacle = MoveObstacle::ALL.get(choice % 5).copied();
+                    report.failure =
+                        [DatabaseFailure::Unavailable, DatabaseFailure::Behind].get(choice % 3).copied();
+                    report.limits[choice % 7] = takeover_seconds.into();
+                    report.replaced = number;
+                    report
                 }),
             }
         },

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use serde_json::{Value, json};
 
 use crate::api::{ENDS_IN_MS, LATE_BINDING_CLASS, MISSING_IMAGE, merge_patch};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MemberStatus, MultiCluster, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{ConditionType, MemberStatus, conditions};
 use flagship_payload::{GroupKind, Owner, PodReason, Readiness, assess, deployer};
 use json_patch::merge;
 use serde_json::{Value, json};

@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::{MultiClusterSpec, PayloadFrom};
+use flagship_k8s_api::PayloadFrom;
+use flagship_k8s_api::internal::MultiClusterSpec;
 use flagship_payload::{Manifest, ObjectId, Owner, Reach, SourceText, dependencies, parse};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Whether `spec.database` can work: two members agree on it, and each has a preset and an object that fits it.
 
 use flagship_database::Names;
-use flagship_k8s_api::DatabaseSpec;
+use flagship_k8s_api::internal::DatabaseSpec;
 
 use super::objects::Located;
 use super::report::{Finding, Topic};

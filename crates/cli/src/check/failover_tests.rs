@@ -1,6 +1,7 @@
 //! The verdict on fleets that would and would not survive their leader.
 
-use flagship_k8s_api::{ConfigurationStatus, MemberStatus, MultiClusterStatus, PauseStatus};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConfigurationStatus, MemberStatus, PauseStatus};
 use serde_json::json;
 
 use super::*;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{MemberStatus, MultiClusterStatus};
+use flagship_k8s_api::MemberStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_types::{PeerAddress, Role};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};

@@ -19,7 +19,7 @@ mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use futures::future::join_all;
 
 use crate::args::{CheckArgs, CheckOutput};

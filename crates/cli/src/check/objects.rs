@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::{ConditionType, Mode, MultiCluster, MultiClusterStatus, Settings, conditions};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus, Settings};
+use flagship_k8s_api::{ConditionType, Mode, conditions};
 use flagship_payload::Manifest;
 use jiff::Timestamp;
 use serde_json::{Value, json};

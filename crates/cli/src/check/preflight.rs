@@ -1,7 +1,7 @@
 //! The daemons' preflight checks, run now with the caller's credentials: a status says nothing of nodes, and a standby's
 //! own trial may be minutes old.
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_payload::{
     ApiError, Check, IGNORE_PREFLIGHT_ANNOTATION, Inventory, Obstacle, Owner, Severity, VolumeAccess,
 };

@@ -6,7 +6,8 @@ mod links;
 mod objects;
 mod report;
 
-use flagship_k8s_api::{MemberStatus, MultiCluster, MultiClusterSpec, MultiClusterStatus};
+use flagship_k8s_api::MemberStatus;
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterSpec, MultiClusterStatus};
 use flagship_payload::{SourceText, parse};
 
 use super::objects::Located;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, conditions};
 use flagship_types::quorum::{majority, tolerated};
 
 use super::objects::Located;

@@ -1,6 +1,7 @@
 //! What is said of voters: who is lost, who may be, and of whom it is not known.
 
-use flagship_k8s_api::{ConfigurationStatus, MemberCounts, MemberStatus, MultiClusterStatus};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConfigurationStatus, MemberCounts, MemberStatus};
 
 use super::super::report::{Finding, Level};
 use super::super::tests::{fleet, worst};

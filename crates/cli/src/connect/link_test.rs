@@ -3,7 +3,8 @@
 //! For each target there is a temporary fleet in which all members know the target's address only, and the target knows
 //! nobody's. So a member that sees the target has dialled it. No member is a candidate, so no payload is applied.
 
-use flagship_k8s_api::{ConditionType, DEFAULT_PORT, MultiCluster, conditions};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{ConditionType, DEFAULT_PORT, conditions};
 use flagship_types::{MemberName, PeerAddress};
 use futures::future::try_join_all;
 use serde_json::{Value, json};

@@ -1,6 +1,7 @@
 //! One fleet as the page gets it. Fields are copied one by one, so a spec never reaches the browser.
 
-use flagship_k8s_api::{DatabaseMemberStatus, LeadPhases, MultiClusterStatus};
+use flagship_k8s_api::LeadPhases;
+use flagship_k8s_api::internal::{DatabaseMemberStatus, MultiClusterStatus};
 use flagship_types::DatabaseRole;
 use jiff::Timestamp;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use jiff::Timestamp;
 
 use super::payload::{Inspection, MAX_AGE};

@@ -1,6 +1,6 @@
 //! The overview as the page gets it: applications by cluster. `assets/types.js` mirrors these shapes.
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_types::Role;
 use jiff::Timestamp;
 use serde::Serialize;

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Serialize;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, conditions};
 use jiff::Timestamp;
 use serde::Serialize;
 

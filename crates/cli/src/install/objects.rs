@@ -25,7 +25,7 @@ pub(crate) fn kind(api_version: &str, kind: &str) -> ApiResource {
 }
 
 pub(crate) fn multiclusters() -> ApiResource {
-    ApiResource::erase::<flagship_k8s_api::MultiCluster>(&())
+    ApiResource::erase::<flagship_k8s_api::internal::MultiCluster>(&())
 }
 
 /// Names one object.

@@ -158,7 +158,8 @@ fn outranks(one: &Found, leader: &Found) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use flagship_k8s_api::{ConfigurationStatus, MultiClusterStatus};
+    use flagship_k8s_api::ConfigurationStatus;
+    use flagship_k8s_api::internal::MultiClusterStatus;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
     use super::*;
@@ -171,7 +172,7 @@ mod tests {
             namespace: "default".into(),
             cluster: cluster_at("http://127.0.0.1:1"),
             status: MultiClusterStatus { leading: true, ..MultiClusterStatus::default() },
-            spec: flagship_k8s_api::MultiClusterSpec::default(),
+            spec: flagship_k8s_api::internal::MultiClusterSpec::default(),
             drain: None,
             alive: true,
         }

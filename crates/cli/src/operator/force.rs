@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{MemberNameText, Mode, MultiClusterStatus, OrderKind};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{MemberNameText, Mode, OrderKind};
 use flagship_types::{MemberName, format_duration};
 
 use super::args::ForceLeadArgs;

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, OrderAnswer, OrderKind, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, OrderAnswer, OrderKind, conditions};
 use futures::future::join_all;
 
 use super::args::{FleetChoice, PauseArgs, ResumeArgs};

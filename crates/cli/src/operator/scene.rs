@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_k8s_api::{
-    BY_RANK_ANNOTATION, Command, Drain, FIELD_MANAGER, MultiCluster, MultiClusterStatus, OperatorOrder,
-    OrderAnswer, OrderKind,
+    BY_RANK_ANNOTATION, Command, Drain, FIELD_MANAGER, OperatorOrder, OrderAnswer, OrderKind,
 };
 use flagship_types::Callsign;
 use jiff::Timestamp;
@@ -34,7 +34,7 @@ pub(crate) struct Found {
     pub(crate) namespace: String,
     pub(crate) cluster: Cluster,
     pub(super) status: MultiClusterStatus,
-    pub(super) spec: flagship_k8s_api::MultiClusterSpec,
+    pub(super) spec: flagship_k8s_api::internal::MultiClusterSpec,
     /// Set if it is drained.
     pub(super) drain: Option<Drain>,
     /// Its daemon runs, as far as can be told.
@@ -144,7 +144,7 @@ impl Found {
             alive: object.status.is_some() && row.is_some_and(|row| !row.daemon_down),
             status: object.status.clone().unwrap_or_default(),
             spec: object.spec.clone(),
-            drain: Drain::of(object),
+            drain: object.drain(),
             name,
         }
     }

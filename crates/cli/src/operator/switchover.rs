@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_k8s_api::{
-    ConditionType, Durability, HistoryEntry, MultiClusterStatus, OperatorOrder, OrderAnswer, OrderKind,
-    conditions,
+    ConditionType, Durability, HistoryEntry, OperatorOrder, OrderAnswer, OrderKind, conditions,
 };
 use flagship_types::{MemberName, format_duration};
 

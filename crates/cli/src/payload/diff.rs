@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_payload::{
     ApiError, CALL_TIMEOUT, Changes, Failure, Failures, Inventory, ObjectError, Owner, Plan, PlanError,
     Progress, Reach, SourceError, SourceText, client_to,
@@ -156,7 +156,8 @@ async fn compare(
     let status = object.and_then(|object| object.status.as_ref());
     let plan = crate::guard::as_applied(&payloads, plan, status).await;
     let plan = plan.map_err(|error| unanswered(context, error))?;
-    let known = status.map(|status| Progress::restored(status, Inventory::from_status(&status.inventory)));
+    let known = status
+        .map(|status| Progress::restored(&status.clone().into(), Inventory::from_status(&status.inventory)));
     let known = known.unwrap_or_default();
     let checked = payloads.examine(&plan, Term::NONE, force, &known).await;
     if let Some(failures) = checked.refused() {

@@ -1,6 +1,7 @@
 //! Whose payload was given: that of each MultiCluster, or of one that all manifests together are meant for.
 
-use flagship_k8s_api::{ApplySettings, Destination, MultiClusterSpec, PayloadSource, Settings};
+use flagship_k8s_api::internal::{MultiClusterSpec, Settings};
+use flagship_k8s_api::{ApplySettings, Destination, PayloadSource};
 use flagship_payload::{Manifest, Owner, ParseError, Place, SourceText, parse};
 use serde_json::json;
 

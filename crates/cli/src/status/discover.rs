@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use futures::future::join_all;
 
 use crate::args::ClusterArgs;

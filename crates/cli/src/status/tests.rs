@@ -1,8 +1,8 @@
 //! Made-up fleets, and the tables they give. The golden files are what a person sees.
 
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterSpec, MultiClusterStatus};
 use flagship_k8s_api::{
-    ConditionType, HistoryEntry, InventoryEntry, MemberStatus, MultiCluster, MultiClusterSpec,
-    MultiClusterStatus, ObjectState, WorstCaseStatus, conditions,
+    ConditionType, HistoryEntry, InventoryEntry, MemberStatus, ObjectState, WorstCaseStatus, conditions,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

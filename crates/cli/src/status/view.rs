@@ -6,7 +6,8 @@ mod payload;
 
 use std::collections::BTreeMap;
 
-use flagship_k8s_api::{Drain, MultiCluster, WorstCaseStatus};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{Drain, WorstCaseStatus};
 use flagship_types::Role;
 use jiff::Timestamp;
 use serde::Serialize;

@@ -1,7 +1,8 @@
 //! What an operator asks for by an annotation: read, carried out once, taken off the object.
 
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_k8s_api::{
-    ADMIT_ANNOTATION, BY_RANK_ANNOTATION, Command, FORGET_ANNOTATION, MultiCluster, OperatorOrder, OrderKind,
+    ADMIT_ANNOTATION, BY_RANK_ANNOTATION, Command, FORGET_ANNOTATION, OperatorOrder, OrderKind,
     PRIORITY_ANNOTATION,
 };
 use flagship_types::MemberName;

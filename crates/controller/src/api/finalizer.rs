@@ -1,6 +1,7 @@
 //! The finalizer, which keeps an object until its payload is gone.
 
-use flagship_k8s_api::{FINALIZER, MultiCluster};
+use flagship_k8s_api::FINALIZER;
+use flagship_k8s_api::internal::MultiCluster;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 

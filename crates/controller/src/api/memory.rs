@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_k8s_api::{
-    ConfigurationStatus, FailedLead, FieldError, MultiClusterStatus, PromiseStatus, UnfencedLead, VoteStatus,
-    exact_duration,
+    ConfigurationStatus, FailedLead, FieldError, PromiseStatus, UnfencedLead, VoteStatus, exact_duration,
 };
 use flagship_node::{DurableRecord, ElectionRecord, Lapse, Promise, Vote};
 use flagship_types::{Callsign, Epoch, MemberName, Term, parse_duration};

@@ -1,7 +1,7 @@
 //! What this daemon has made durable for a member, over all of its sessions. A status is judged by it: an older one was put
 //! back by a restore, and is not believed.
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use tokio::sync::watch;
 
 use crate::api::memory;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use flagship_k8s_api::{ConditionType, Drain, InventoryEntry, MultiClusterStatus, ObjectState, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, InventoryEntry, ObjectState, conditions};
 use flagship_node::State;
 use flagship_types::Role;
 use serde_json::{Map, Value};
@@ -19,7 +20,7 @@ pub(crate) fn is_only_for_people(old: &MultiClusterStatus, mut new: MultiCluster
             reason(ConditionType::Stalled),
             reason(ConditionType::SplitBrainProtected).is_some_and(|reason| reason == CANNOT_STOP),
             reason(ConditionType::Followed).is_some(),
-            Drain::is_confirmed(status),
+            status.confirms_drain(),
             status.serving.as_ref().and_then(|serving| serving.failed_in.clone()),
             status.serving.as_ref().is_some_and(|serving| serving.move_at.is_some()),
             // The next process would take a workload that is not listed for one that has never served.

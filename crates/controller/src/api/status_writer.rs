@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_k8s_api::{
-    ConditionType, FIELD_MANAGER, InventoryEntry, MultiCluster, MultiClusterStatus, RemedyStatus,
-    conditions as k8s_conditions,
+    ConditionType, FIELD_MANAGER, InventoryEntry, RemedyStatus, conditions as k8s_conditions,
 };
 use flagship_node::{DurableRecord, Store, StoreError};
 use flagship_payload::Urgency;

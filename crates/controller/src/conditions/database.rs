@@ -1,6 +1,7 @@
 //! The DatabaseInSync condition: whether a failover now would keep every acknowledged commit.
 
-use flagship_k8s_api::{ConditionType, DatabaseMemberStatus, DatabaseStatus, Durability, WarningStatus};
+use flagship_k8s_api::internal::{DatabaseMemberStatus, DatabaseStatus};
+use flagship_k8s_api::{ConditionType, Durability, WarningStatus};
 use flagship_types::{DatabaseRole, Role};
 
 use crate::api::lists::clauses;

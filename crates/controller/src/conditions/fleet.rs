@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use flagship_k8s_api::{ConditionType, DEFAULT_PORT, Settings};
+use flagship_k8s_api::internal::Settings;
+use flagship_k8s_api::{ConditionType, DEFAULT_PORT};
 use flagship_node::{Directive, MemberSnapshot, Snapshot, State};
 use flagship_types::{MemberName, Role};
 use jiff::Timestamp;

@@ -1,7 +1,8 @@
 //! Why a member has no link to its fleet, and the way out. That is never to found a fleet: from here nobody can know
 //! whether one runs the payload already.
 
-use flagship_k8s_api::{ConditionType, Settings};
+use flagship_k8s_api::ConditionType;
+use flagship_k8s_api::internal::Settings;
 use flagship_node::{ConnectFailure, FailedDial, RefusalReason, Snapshot, State, Waiting};
 use flagship_types::{CloseCode, PeerAddress};
 use serde_json::json;

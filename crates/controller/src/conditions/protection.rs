@@ -1,7 +1,8 @@
 //! What the status claims about two payloads at once: whether it can happen, what the API server checks against it, and
 //! whether the settings that decide it are in force.
 
-use flagship_k8s_api::{ConditionType, Settings};
+use flagship_k8s_api::ConditionType;
+use flagship_k8s_api::internal::Settings;
 use flagship_node::{MemberSnapshot, Snapshot, State};
 use flagship_types::{MemberName, Mode, Role, format_duration};
 

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use flagship_k8s_api::conditions::MAX_MESSAGE_CHARS;
-use flagship_k8s_api::{ConditionType, MemberCounts, MemberStatus, MultiClusterStatus, RemedyStatus};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, MemberCounts, MemberStatus, RemedyStatus};
 use flagship_node::{MemberSnapshot, Snapshot, State};
 use flagship_types::{MemberName, Role};
 use jiff::Timestamp;

@@ -1,4 +1,5 @@
-use flagship_k8s_api::{ConditionType, HookPoint, InventoryEntry, MultiClusterStatus, ObjectState, Settings};
+use flagship_k8s_api::internal::{MultiClusterStatus, Settings};
+use flagship_k8s_api::{ConditionType, HookPoint, InventoryEntry, ObjectState};
 use flagship_node::{Directive, NoSwitchover, Presence, Unfit, Waiting};
 use flagship_types::Term;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{FieldError, HistoryEntry, OrderAnswer, Settings};
+use flagship_k8s_api::internal::Settings;
+use flagship_k8s_api::{FieldError, HistoryEntry, OrderAnswer};
 use flagship_node::Snapshot;
 use flagship_types::{Instant, MemberName, Role};
 use jiff::Timestamp;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{Settings, WorstCaseStatus};
+use flagship_k8s_api::WorstCaseStatus;
+use flagship_k8s_api::internal::Settings;
 use flagship_node::{MemberSnapshot, Snapshot, State};
 use flagship_types::quorum::{has_majority, successor_wait};
 use flagship_types::{FleetConfig, MemberName, Mode, Role};

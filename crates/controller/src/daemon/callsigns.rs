@@ -7,7 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flagship_k8s_api::{ConditionType, MultiCluster, REFUSED_CALLSIGN_ANNOTATION, conditions};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{ConditionType, REFUSED_CALLSIGN_ANNOTATION, conditions};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Event;

@@ -1,6 +1,7 @@
 //! The name and addresses with which an object joins its fleet: its own, or those of its cluster.
 
-use flagship_k8s_api::{FieldError, MultiCluster, MultiClusterStatus, Settings};
+use flagship_k8s_api::FieldError;
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus, Settings};
 use flagship_types::{Callsign, MemberName};
 use kube::ResourceExt as _;
 
@@ -39,7 +40,7 @@ impl Context {
 
     pub(crate) fn complete(&self, settings: Settings) -> Settings {
         match &self.cluster {
-            Some(cluster) => cluster.complete(settings),
+            Some(cluster) => settings.in_cluster(cluster),
             None => settings,
         }
     }

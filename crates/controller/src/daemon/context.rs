@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ClusterSettings, Lockdown, MultiCluster};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{ClusterSettings, Lockdown};
 use flagship_payload::{Capacity, Owner, SharedApi};
 use flagship_types::{MemberName, OnShutdown};
 use kube::runtime::events::Recorder;

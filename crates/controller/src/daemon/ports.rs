@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flagship_k8s_api::{DatabaseStatus, GuardStatus, MultiClusterStatus, Settings};
+use flagship_k8s_api::GuardStatus;
+use flagship_k8s_api::internal::Settings;
+use flagship_k8s_api::{DatabaseStatus, MultiClusterStatus};
 use flagship_node::{MachineConfig, NodeEvent, NodeHandle, Store};
 use flagship_types::{Callsign, MemberName, PeerAddress};
 use tokio::sync::broadcast;
@@ -225,6 +227,9 @@ pub trait Observer: Send + Sync {
     fn guard(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&GuardStatus>) {}
     /// The database, about once a second and with the current lag; `None`: it is no longer managed.
     fn database(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&DatabaseStatus>) {}
+    /// How long the leader's database has been unable to commit, or its oldest commit has waited. About once a second;
+    /// `None`: this member does not lead.
+    fn database_commit_wait(&self, _callsign: &Callsign, _member: &MemberName, _wait: Option<Duration>) {}
     /// Something of this member's work failed and is tried again.
     fn reconcile_error(&self, callsign: &Callsign, member: &MemberName);
     /// All conditions of the object with this uid; none once this process no longer acts for it.

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{FIELD_MANAGER, MultiCluster};
+use flagship_k8s_api::FIELD_MANAGER;
+use flagship_k8s_api::internal::MultiCluster;
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };

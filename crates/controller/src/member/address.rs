@@ -1,7 +1,7 @@
 //! If a Service says where others reach this member: follows it, and tells the node each new address. The node passes
 //! that on as news of the member, so that it need not join anew.
 
-use flagship_k8s_api::Settings;
+use flagship_k8s_api::internal::Settings;
 use flagship_node::Command;
 use tracing::{info, warn};
 

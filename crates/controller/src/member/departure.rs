@@ -252,8 +252,10 @@ mod tests {
         let set = flagship_types::InSyncSet::new(copy("newyork"), Some(copy("sheffield")));
         snapshot.config.in_sync = Some(Box::new(set));
         let stays = |snapshot: &Snapshot, commits_wait, age| {
-            let status =
-                flagship_k8s_api::DatabaseStatus { members: vec![Default::default()], ..Default::default() };
+            let status = flagship_k8s_api::internal::DatabaseStatus {
+                members: vec![Default::default()],
+                ..Default::default()
+            };
             let progress = Progress { database: Some(Box::new(status)), commits_wait, ..done() };
             stays_for_database(snapshot, &progress, age)
         };

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, Drain, Settings};
+use flagship_k8s_api::internal::Settings;
+use flagship_k8s_api::{ConditionType, Drain};
 use flagship_node::{AscentReason, Command, MemberSnapshot, NodeSpec, Snapshot, State};
 use flagship_types::{MemberName, Role};
 use tokio::time::Instant;
@@ -146,7 +147,7 @@ impl Draining {
 impl Session {
     /// Must precede the first health that the node is told: a fit candidate may ask for the lead.
     pub(crate) async fn enforce_drain(&mut self, member: &mut Member, snapshot: &Snapshot) {
-        let mark = Drain::of(&self.object.borrow());
+        let mark = self.object.borrow().drain();
         let notice = match (&member.drain.mark, &mark) {
             (None, Some(_)) => Some(Notice::normal(
                 "Drained",

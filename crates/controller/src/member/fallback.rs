@@ -3,10 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{
-    ElectionSpec, FailurePolicy, FieldError, Hook, HookSpec, MultiCluster, MultiClusterSpec,
-    MultiClusterStatus, Settings,
-};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterSpec, MultiClusterStatus, Settings};
+use flagship_k8s_api::{ElectionSpec, FailurePolicy, FieldError, Hook, HookSpec};
 use flagship_types::{Callsign, ConfigVersion, FleetConfig, Mode};
 
 /// The settings that a new process would join with.

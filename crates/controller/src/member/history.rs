@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{HistoryEntry, LeadPhases, MultiClusterStatus};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{HistoryEntry, LeadPhases};
 use flagship_node::{AscentReason, ElectionEvent, NodeEvent, Snapshot};
 use flagship_types::{MemberName, Term, format_duration};
 use jiff::Timestamp;

@@ -71,7 +71,7 @@ impl Session {
         let asks = self.elsewhere.clone().map(|caller| {
             AbortOnDrop(tokio::spawn(ask_whether_there(cluster.clone(), caller).in_current_span()))
         });
-        let known = flagship_payload::Progress::restored(&start.status, inventory);
+        let known = flagship_payload::Progress::restored(&start.status.clone().into(), inventory);
         let (mut steps, deliver, happenings) =
             Steps::new(context, cluster, owner, node.clone(), status, replica_lease, known);
         steps.remember_blocked(start.status.unpromoted);

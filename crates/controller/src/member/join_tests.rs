@@ -2,7 +2,8 @@
 
 use std::sync::Mutex;
 
-use flagship_k8s_api::{ConfigurationStatus, MultiClusterStatus};
+use flagship_k8s_api::ConfigurationStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_node::{LinkEvent, LinkId, PeerMessage};
 use flagship_payload::Inventory;
 use flagship_types::{ConfigVersion, Epoch, FleetConfig, Mode, Verified};

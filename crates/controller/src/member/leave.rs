@@ -1,7 +1,8 @@
 //! A MultiCluster is being deleted: whether its payload goes first or may stay behind (`spec.apply.deletionPolicy`),
 //! and letting the object go.
 
-use flagship_k8s_api::{DeletionPolicy, MultiCluster, MultiClusterStatus, Settings};
+use flagship_k8s_api::DeletionPolicy;
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus, Settings};
 use flagship_node::{Directive, MemberSnapshot, Snapshot, State};
 use flagship_payload::Inventory;
 use flagship_types::{MemberName, Role};

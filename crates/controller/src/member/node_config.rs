@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use flagship_k8s_api::{MultiClusterStatus, Settings};
+use flagship_k8s_api::internal::{MultiClusterStatus, Settings};
 use flagship_node::{
     Directive, ElectionRecord, ElectionSpec, KnownMember, MachineConfig, NodeSpec, Restored, Snapshot, State,
 };

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use flagship_k8s_api::{MemberNameText, MultiCluster, OperatorOrder, OrderAnswer, OrderKind};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{MemberNameText, OperatorOrder, OrderAnswer, OrderKind};
 use flagship_node::{Accepted, Command, ElectionInput, NodeHandle, Order, OrderRefused, PREFLIGHT_TIMEOUT};
 use flagship_types::Pause;
 use jiff::Timestamp;

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{FIELD_MANAGER, MultiCluster, Settings};
+use flagship_k8s_api::FIELD_MANAGER;
+use flagship_k8s_api::internal::{MultiCluster, Settings};
 use flagship_node::{Snapshot, State};
 use flagship_types::{PeerAddress, Role};
 use kube::ResourceExt;

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{FieldError, MultiCluster, MultiClusterStatus, Settings};
+use flagship_k8s_api::FieldError;
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus, Settings};
 use flagship_node::ElectionRecord;
 use flagship_payload::{ApiError, Inventory};
 use flagship_types::Term;

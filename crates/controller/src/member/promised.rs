@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{ConfigurationStatus, MultiClusterStatus};
+use flagship_k8s_api::ConfigurationStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_types::quorum::confirm_within;
 use flagship_types::{FleetConfig, Mode, parse_duration};
 

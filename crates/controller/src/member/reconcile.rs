@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{DeletionPolicy, Settings};
+use flagship_k8s_api::DeletionPolicy;
+use flagship_k8s_api::internal::Settings;
 use flagship_node::{Command, Diagnosis, Directive, ElectionInput, ResignReason, Snapshot};
 use flagship_types::{Health, OnShutdown, Role, Term};
 use futures::future::OptionFuture;

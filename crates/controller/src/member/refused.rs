@@ -1,6 +1,7 @@
 //! An object whose callsign belongs to another namespace or object: it says so, and takes no part in that fleet.
 
-use flagship_k8s_api::{FIELD_MANAGER, MultiCluster, REFUSED_CALLSIGN_ANNOTATION};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{FIELD_MANAGER, REFUSED_CALLSIGN_ANNOTATION};
 use flagship_types::Callsign;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;

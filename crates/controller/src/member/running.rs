@@ -1,6 +1,6 @@
 //! A member that takes part in its fleet: its node, and the tasks that work for it.
 
-use flagship_k8s_api::Settings;
+use flagship_k8s_api::internal::Settings;
 use flagship_node::{Command, NodeEvent, NodeHandle};
 use flagship_payload::Tracker;
 use tokio::sync::{broadcast, mpsc, watch};

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_payload::{Inventory, PodGrace, Tracker};
 use flagship_types::{Term, format_duration};
 use tokio::sync::watch;

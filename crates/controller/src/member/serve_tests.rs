@@ -1,7 +1,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use flagship_k8s_api::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_node::LinkEvent;
 use flagship_types::Epoch;
 use jiff::Timestamp;

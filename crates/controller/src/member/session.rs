@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{Destination, MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::Destination;
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_node::{NodeEvent, State};
 use flagship_payload::{ApiError, Check, Cluster, Endings, IGNORE_PREFLIGHT_ANNOTATION, Inventory};
 use flagship_types::{Instant as BootInstant, MemberName, Term, parse_duration};

@@ -4,7 +4,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_payload::{Inventory, Owner};
 use tokio::sync::watch;
 use tracing::warn;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_payload::Inventory;
 use flagship_types::Term;
 use tracing::warn;

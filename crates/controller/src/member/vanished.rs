@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{DeletionPolicy, MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::DeletionPolicy;
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_node::State;
 use flagship_payload::{Inventory, Tracker};
 use flagship_types::Role;

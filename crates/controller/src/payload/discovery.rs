@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use flagship_k8s_api::{FIELD_MANAGER, KeptObject, MultiCluster, MultiClusterStatus, PayloadSource};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{FIELD_MANAGER, KeptObject, PayloadSource};
 use flagship_payload::{
     ApiError, Cluster, Found, GroupKind, Inventory, ObjectId, Owner, Reach, Stay, parse_without_blocking,
 };

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flagship_k8s_api::{
-    DatabaseStatus, GuardStatus, HookPoint, InventoryEntry, JobRun, KeptObject, MultiClusterStatus, Settings,
-};
+use flagship_k8s_api::internal::{DatabaseStatus, MultiClusterStatus, Settings};
+use flagship_k8s_api::{GuardStatus, HookPoint, InventoryEntry, JobRun, KeptObject};
 use flagship_types::{Health, MemberName, Term};
 
 use crate::payload::database::report::unobserved;

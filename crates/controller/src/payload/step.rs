@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use flagship_k8s_api::MultiClusterStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_node::NodeHandle;
 use flagship_payload::{Cluster, Owner, Plan, PlanError, Tracker};
 use flagship_types::{MemberName, Term};

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions, short_hash};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, conditions, short_hash};
 use flagship_node::{Command, ElectionInput, NodeHandle};
 use flagship_payload::{Cluster, Inventory, Owner, Tracker, TriedDelete, TriedStop, Urgency};
 use flagship_types::quorum::pods_time;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use flagship_k8s_api::{MultiCluster, PayloadSource, Settings};
+use flagship_k8s_api::PayloadSource;
+use flagship_k8s_api::internal::{MultiCluster, Settings};
 use flagship_node::{ElectionRecord, NodeHandle, Restored, Vote};
 use flagship_payload::Owner;
 use flagship_types::{Epoch, Health, MemberName, Term};

@@ -1,6 +1,7 @@
 use std::sync::{Arc, Mutex as StdMutex};
 
-use flagship_k8s_api::{MultiCluster, ObjectState};
+use flagship_k8s_api::ObjectState;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_payload::{Entry, ObjectId, Progress};
 use kube::Api;
 use serde_json::{Value, json};

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ClusterSettings, Fencing, Lockdown, MultiCluster};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{ClusterSettings, Fencing, Lockdown};
 use flagship_payload::{Capacity, SharedApi};
 use futures::StreamExt;
 use kube::runtime::events::{Recorder, Reporter};

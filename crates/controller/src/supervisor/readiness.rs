@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{ConditionType, MultiCluster, MultiClusterStatus, Settings, conditions, lease_name};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus, Settings};
+use flagship_k8s_api::{ConditionType, conditions, lease_name};
 use flagship_payload::{Inventory, Progress, Tracker};
 use futures::StreamExt;
 use k8s_openapi::api::coordination::v1::Lease;

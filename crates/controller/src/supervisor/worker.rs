@@ -6,9 +6,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::{
-    ConditionType, MultiCluster, MultiClusterStatus, conditions, lease_name, second_lease_name,
-};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{ConditionType, conditions, lease_name, second_lease_name};
 use futures::future::OptionFuture;
 use kube::{Api, Resource, ResourceExt};
 use tokio::sync::watch;
@@ -344,6 +343,7 @@ impl Worker {
             let repeat = async {
                 let Some(status) = self.status_in_fleet(&object).await else { return pending().await };
                 let cluster = status.member.as_ref().and_then(|name| name.parse().ok());
+                let released = status.clone().into();
                 loop {
                     until(&mut elsewhere, |holder| {
                         holder.as_ref().is_some_and(|holder| status.holder.as_ref() == Some(&holder.name))
@@ -352,7 +352,7 @@ impl Worker {
                     if caller.reachability() == Reachability::Up {
                         self.context
                             .observer
-                            .overheard(cluster.as_ref().unwrap_or(&self.identity.member), status);
+                            .overheard(cluster.as_ref().unwrap_or(&self.identity.member), &released);
                     }
                     ticks.tick().await;
                 }

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{
-    ConditionType, FIELD_MANAGER, FOLLOWS_LABEL, Follow, MultiClusterStatus, conditions, owner_label,
-};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, FIELD_MANAGER, FOLLOWS_LABEL, Follow, conditions, owner_label};
 use flagship_node::NodeHandle;
 use futures::future::join_all;
 use futures::stream::{self, BoxStream};

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use flagship_k8s_api::{FOLLOWS_LABEL, LEADER_ANNOTATION, MultiCluster, owner_label};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{FOLLOWS_LABEL, LEADER_ANNOTATION, owner_label};
 use k8s_openapi::api::core::v1::ServicePort;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};

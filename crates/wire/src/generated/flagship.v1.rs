@@ -763,7 +763,7 @@ pub struct Metadata {
     #[prost(message, optional, tag = "17")]
     pub database: ::core::option::Option<DatabaseReport>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DatabaseReport {
     #[prost(fixed64, tag = "1")]
     pub id: u64,
@@ -775,6 +775,28 @@ pub struct DatabaseReport {
     /// It can take part in a planned move.
     #[prost(bool, tag = "4")]
     pub ready: bool,
+    /// A standby that is not connected to the primary: the end of its log.
+    #[prost(message, optional, tag = "5")]
+    pub disconnected_at: ::core::option::Option<LogPosition>,
+    /// Why the database should not move away from a working primary.
+    #[prost(enumeration = "MoveObstacle", tag = "6")]
+    pub obstacle: i32,
+    /// Why the leader's copy gives up the lead.
+    #[prost(enumeration = "DatabaseFailure", tag = "7")]
+    pub failure: i32,
+    /// The settings that a standby needs at least as high as the primary, in the preset's order; at most 8.
+    #[prost(uint32, repeated, tag = "8")]
+    pub limits: ::prost::alloc::vec::Vec<u32>,
+    /// The id of the primary that this copy replaced while it was in sync.
+    #[prost(fixed64, tag = "9")]
+    pub replaced: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogPosition {
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Health {
@@ -839,6 +861,70 @@ impl Evidence {
             "EVIDENCE_UNSPECIFIED" => Some(Self::Unspecified),
             "EVIDENCE_EXIT" => Some(Self::Exit),
             "EVIDENCE_SILENCE" => Some(Self::Silence),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MoveObstacle {
+    Unspecified = 0,
+    ReplayPaused = 1,
+    ReplayBehind = 2,
+    ParametersTooLow = 3,
+    ArchiveFailing = 4,
+}
+impl MoveObstacle {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "MOVE_OBSTACLE_UNSPECIFIED",
+            Self::ReplayPaused => "MOVE_OBSTACLE_REPLAY_PAUSED",
+            Self::ReplayBehind => "MOVE_OBSTACLE_REPLAY_BEHIND",
+            Self::ParametersTooLow => "MOVE_OBSTACLE_PARAMETERS_TOO_LOW",
+            Self::ArchiveFailing => "MOVE_OBSTACLE_ARCHIVE_FAILING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "MOVE_OBSTACLE_UNSPECIFIED" => Some(Self::Unspecified),
+            "MOVE_OBSTACLE_REPLAY_PAUSED" => Some(Self::ReplayPaused),
+            "MOVE_OBSTACLE_REPLAY_BEHIND" => Some(Self::ReplayBehind),
+            "MOVE_OBSTACLE_PARAMETERS_TOO_LOW" => Some(Self::ParametersTooLow),
+            "MOVE_OBSTACLE_ARCHIVE_FAILING" => Some(Self::ArchiveFailing),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DatabaseFailure {
+    Unspecified = 0,
+    Unavailable = 1,
+    Behind = 2,
+}
+impl DatabaseFailure {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DATABASE_FAILURE_UNSPECIFIED",
+            Self::Unavailable => "DATABASE_FAILURE_UNAVAILABLE",
+            Self::Behind => "DATABASE_FAILURE_BEHIND",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DATABASE_FAILURE_UNSPECIFIED" => Some(Self::Unspecified),
+            "DATABASE_FAILURE_UNAVAILABLE" => Some(Self::Unavailable),
+            "DATABASE_FAILURE_BEHIND" => Some(Self::Behind),
             _ => None,
         }
     }

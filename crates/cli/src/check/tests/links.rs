@@ -1,6 +1,7 @@
 //! Findings about links, from what the members report.
 
-use flagship_k8s_api::{MemberStatus, MultiClusterStatus};
+use flagship_k8s_api::MemberStatus;
+use flagship_k8s_api::internal::MultiClusterStatus;
 
 use super::{fleet, worst};
 use crate::check::objects::{self, Located};

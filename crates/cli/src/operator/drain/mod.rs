@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{DRAINED_ANNOTATION, Drain, MultiCluster};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
+use flagship_k8s_api::{DRAINED_ANNOTATION, Drain};
 use kube::ResourceExt as _;
 use serde_json::json;
 
@@ -151,7 +152,8 @@ async fn await_confirmations(
     let mut progressed = Instant::now();
     while !waiting.is_empty() && progressed.elapsed() < ANSWER_TIMEOUT {
         let objects = cluster.objects().await.unwrap_or_default();
-        let confirms = |object: &&MultiCluster| object.status.as_ref().is_some_and(Drain::is_confirmed);
+        let confirms =
+            |object: &&MultiCluster| object.status.as_ref().is_some_and(MultiClusterStatus::confirms_drain);
         let confirmed: BTreeSet<_> = objects.iter().filter(confirms).map(key).collect();
         let before = waiting.len();
         waiting.retain(|(_, member)| !confirmed.contains(&(member.namespace.clone(), member.object.clone())));
@@ -204,7 +206,7 @@ async fn verify(cluster: &Cluster, tally: &mut Tally) -> Result<(), Stop> {
     })?;
     for object in objects {
         let (callsign, name) = (&object.fleet(), object.name_any());
-        if Drain::of(&object).is_none() {
+        if object.drain().is_none() {
             let problem = format!(
                 "MultiCluster {name} is not marked as drained: someone created or undrained it while this \
                  command ran. Running the drain again marks it"

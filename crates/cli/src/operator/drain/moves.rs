@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{MultiClusterStatus, OrderAnswer, OrderKind};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{OrderAnswer, OrderKind};
 use flagship_types::format_duration;
 
 use crate::exit::Stop;

@@ -5,7 +5,8 @@ mod report;
 
 use std::time::{Duration, Instant};
 
-use flagship_k8s_api::{BY_RANK_ANNOTATION, MemberNameText, MultiClusterStatus, OrderKind};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{BY_RANK_ANNOTATION, MemberNameText, OrderKind};
 use flagship_payload::MoveEffects;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use flagship_k8s_api::{LeadPhases, MultiClusterStatus};
+use flagship_k8s_api::LeadPhases;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use serde::Serialize;
 
 use crate::operator::history::seconds;

@@ -1,7 +1,7 @@
 //! What can be checked of `spec.database` without a cluster: the preset, and that the payload does not contain the object.
 
 use flagship_database::Names;
-use flagship_k8s_api::DatabaseSpec;
+use flagship_k8s_api::internal::DatabaseSpec;
 use flagship_payload::{Manifest, SourceText, parse};
 use serde_json::Value;
 

@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use flagship_k8s_api::{FieldError, Mode, MultiCluster, MultiClusterSpec, crd};
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterSpec};
+use flagship_k8s_api::{FieldError, Mode, crd};
 use flagship_payload::Manifest;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource as _;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_k8s_api::{
-    ConditionType, ConfigurationStatus, Drain, MULTICLUSTER_LABEL, MemberStatus, MultiCluster,
-    MultiClusterStatus, ObjectState, conditions, owner_label,
+    ConditionType, ConfigurationStatus, Drain, MULTICLUSTER_LABEL, MemberStatus, ObjectState, conditions,
+    owner_label,
 };
 use flagship_types::Role;
 use jiff::Timestamp;
@@ -264,7 +265,7 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         workloads: found.workloads.cloned().unwrap_or_default(),
         may_lead,
         forgotten: found.forgotten,
-        drained: Drain::of(object),
+        drained: object.drain(),
         conditions: troubles(object, found.kubectl),
     }
 }
@@ -404,7 +405,7 @@ fn alarms(
     alarms.extend(found.iter().filter_map(|one| old_news(one, now)));
     alarms.extend(members.iter().filter_map(|member| member.stale.clone()));
     alarms.extend(found.iter().filter_map(|one| forgotten_and_alive(one, found)));
-    for one in found.iter().filter(|one| leader(one).is_some() && Drain::of(one.object).is_some()) {
+    for one in found.iter().filter(|one| leader(one).is_some() && one.object.drain().is_some()) {
         let context = quoted(one.context);
         alarms.push(format!(
             "{} is drained but still leads. To move the lead: flagship drain {context}",

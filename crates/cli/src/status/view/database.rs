@@ -1,6 +1,7 @@
 //! A fleet's database: the state of each copy, and what a failover to it would lose.
 
-use flagship_k8s_api::{DatabaseMemberStatus, Durability, InSyncStatus, MultiClusterStatus};
+use flagship_k8s_api::internal::{DatabaseMemberStatus, MultiClusterStatus};
+use flagship_k8s_api::{Durability, InSyncStatus};
 use jiff::Timestamp;
 use serde::Serialize;
 

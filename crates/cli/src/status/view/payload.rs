@@ -1,6 +1,7 @@
 //! Whether the payload runs exactly once: the first thing that anybody wants to know.
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, conditions};
 
 use super::{FleetView, MemberView};
 use crate::guard;

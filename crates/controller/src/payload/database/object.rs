@@ -5,7 +5,8 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use flagship_database::{FIELD_MANAGER, Names, Preset, Settings, Site, stored_peer};
-use flagship_k8s_api::{DatabaseSpec, Durability, MultiClusterStatus};
+use flagship_k8s_api::Durability;
+use flagship_k8s_api::internal::{DatabaseSpec, MultiClusterStatus};
 use flagship_payload::{Cluster, Permits};
 use flagship_types::Purpose;
 use futures::future::{join, join_all};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use flagship_database::{Names, Observation, Preset, Probe, Site, stored_peer};
-use flagship_k8s_api::{DatabaseSpec, MULTICLUSTER_LABEL};
+use flagship_k8s_api::MULTICLUSTER_LABEL;
+use flagship_k8s_api::internal::DatabaseSpec;
 use flagship_types::{DatabaseDuty, DatabaseView, InSyncSet};
 use futures::future::{OptionFuture, join};
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flagship_database::{Action, Observation};
-use flagship_k8s_api::{DatabaseMemberStatus, DatabaseSpec, DatabaseStatus};
+use flagship_k8s_api::internal::{DatabaseMemberStatus, DatabaseSpec, DatabaseStatus};
 use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, InSyncSet, MemberName};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -32,6 +32,7 @@ pub(super) fn status(
             .any(|copy| copy.is(name, report) || (copy.member == *name && report.id == 0 && name != me)),
         lag_bytes: (seen.replication().filter(|_| name != me))
             .and_then(|stream| stream.written.saturating_sub(stream.flushed).try_into().ok()),
+        ..Default::default()
     };
     let listed =
         copies().find(|copy| copy.member != *me).map(|copy| (copy.member.clone(), DatabaseReport::default()));
@@ -52,6 +53,7 @@ pub(super) fn status(
         members: [member(me, report)].into_iter().chain(other).collect(),
         alone_since: alone_since.and_then(|since| Timestamp::from_second(since).ok()).map(Time),
         problems: problems.map(|problem| problem.chars().take(MAX_PROBLEM_CHARS).collect()).collect(),
+        ..Default::default()
     }
 }
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flagship_database::{Action, Coordinator, Names, Observation, Policy};
-use flagship_k8s_api::{DatabaseSpec, Durability};
+use flagship_k8s_api::Durability;
+use flagship_k8s_api::internal::DatabaseSpec;
 use flagship_node::{Command, DatabaseCommand, Directive, ElectionInput, ResignReason, boot_now, wall_ms};
 use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseView, Purpose};
 use tokio::sync::watch;
@@ -194,7 +195,11 @@ impl<'a> Task<'a> {
         }
         let problems = [&self.observer.problems, self.error.as_slice()].concat();
         let mut status = report::status(&self.spec, view, (&snapshot.member, report), seen, &problems);
-        self.steps.context.observer.database(&snapshot.callsign, &snapshot.member, Some(&status));
+        self.steps.context.observer.database(
+            &snapshot.callsign,
+            &snapshot.member,
+            Some(&status.clone().into()),
+        );
         self.lag.steady(&mut status);
         let will_wait = matches!(action, Some(Action::Patch(settings)) if settings.wait);
         let waits = seen.settings.primary && (seen.settings.wait || will_wait);

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
-use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME, GUARD_PORT, MultiCluster};
+use flagship_k8s_api::internal::MultiCluster;
+use flagship_k8s_api::{GUARD_KEY_SECRET, GUARD_NAME, GUARD_PORT};
 use flagship_payload::GuardConfig;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};

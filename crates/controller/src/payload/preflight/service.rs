@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use flagship_k8s_api::{FAILBACK_JOB_WAIT_ANNOTATION, MultiCluster};
+use flagship_k8s_api::FAILBACK_JOB_WAIT_ANNOTATION;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_node::{
     NodeEvent, PREFLIGHT_TIMEOUT, PreflightEvent, PreflightInput, PreflightMessage, ResignReason, Verdict,
 };

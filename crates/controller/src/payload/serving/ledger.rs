@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flagship_k8s_api::{MultiClusterStatus, ServingStatus, WorkloadStatus};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ServingStatus, WorkloadStatus};
 use flagship_node::Diagnosis;
 use flagship_payload::{Availability, Workload};
 use tokio::time::Instant;

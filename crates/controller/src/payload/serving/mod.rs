@@ -7,7 +7,8 @@ pub(crate) mod monitor;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use flagship_k8s_api::{ConditionType, MultiClusterStatus, ServingStatus, conditions};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{ConditionType, ServingStatus, conditions};
 use flagship_node::Diagnosis;
 use flagship_payload::{Failures, ObjectId, Plan, Stage};
 use flagship_types::Term;
