@@ -116,6 +116,18 @@ pub(super) async fn ensure_network(address: Ipv4Addr) -> Result<()> {
     )
 }
 
+/// The subnets of the clusters' Docker network. If it does not exist, it is created around this address.
+///
+/// # Errors
+/// If there is no Docker engine.
+pub async fn network_subnets(address: Ipv4Addr) -> Result<Vec<String>> {
+    if network().await?.is_none() {
+        ensure_network(address).await?;
+    }
+    let network = network().await?.with_context(|| format!("the Docker network {NETWORK} is gone"))?;
+    Ok(list(&network["IPAM"]["Config"], "Subnet"))
+}
+
 /// Refuses an address that Docker has given away.
 pub(super) async fn check_address_is_free(address: Ipv4Addr) -> Result<()> {
     let Some(network) = network().await? else { return Ok(()) };

@@ -21,6 +21,7 @@ use tokio::time::sleep;
 
 pub use command::{Arguments, run};
 use engine::Node;
+pub use engine::network_subnets;
 use install::{Daemon, Given};
 pub use install::{client, config};
 use manifests::Install;

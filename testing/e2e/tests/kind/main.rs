@@ -12,6 +12,7 @@
 mod adoption;
 mod control_plane;
 mod database;
+mod egress;
 mod fault;
 mod guard;
 mod lab;
@@ -28,6 +29,7 @@ use std::io::Write as _;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Result, bail};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::fault::Fault;
 use crate::guard::Guard;
@@ -82,10 +84,15 @@ fn alone(series: impl Future<Output = Result<()>>) {
     let _alone = CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let unless_interrupted = async {
+        let (mut interrupt, mut terminate) =
+            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let _egress = egress::Block::start().await?;
         tokio::select! {
-            done = series => done,
-            _ = tokio::signal::ctrl_c() => bail!("interrupted; the clusters stay, run it again"),
+            done = series => return done,
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
         }
+        bail!("interrupted; the clusters stay, run it again")
     };
     if let Err(error) = runtime.block_on(unless_interrupted) {
         panic!("{error:?}");
