@@ -59,6 +59,10 @@ impl Pod {
         self.text("/spec/nodeName")
     }
 
+    pub(crate) fn address(&self) -> &str {
+        self.text("/status/podIP")
+    }
+
     pub(crate) fn guard(&self) -> Guard {
         if self.text("/spec/containers/0/command/0").ends_with("/flagship-guard") {
             Guard::On

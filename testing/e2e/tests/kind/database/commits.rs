@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::fmt;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::Pod;
@@ -9,8 +10,9 @@ use kube::api::{Api, LogParams};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::fleet::{Fleet, Member};
-use super::health::{Start, eventually, settle};
+use super::fleet::Fleet;
+use super::health::{Start, eventually, settle, within};
+use super::member::Member;
 use super::timeline::{Step, now};
 use super::variable;
 use crate::lab::run;
@@ -75,6 +77,31 @@ pub(super) async fn await_next(member: &Member) -> Result<()> {
     eventually(async || check_since(member, since).await).await
 }
 
+/// Waits until one of the members acknowledges a commit that started after the fault. Returns it, and the seconds since the fault.
+pub(super) async fn resumption<'a>(
+    members: &[&'a Member],
+    struck: f64,
+    limit: Duration,
+) -> Result<(&'a Member, f64)> {
+    within(limit, async || {
+        for member in members {
+            if check_since(member, struck).await.is_ok() {
+                let first = read(member, struck).await?.into_iter().find(|commit| commit.start > struck);
+                return Ok((*member, first.context("the log lacks the commit")?.end - struck));
+            }
+        }
+        bail!("no commit in {:?}", members.iter().map(|member| member.site.name).collect::<Vec<_>>())
+    })
+    .await
+}
+
+/// How many of these commits the member's own copy lacks.
+pub(super) async fn count_missing(member: &Member, commits: &[Commit]) -> Result<usize> {
+    let ids = eventually(async || member.sql("select id from ids").await).await?;
+    let stored: HashSet<_> = ids.lines().collect();
+    Ok(commits.iter().filter(|commit| !stored.contains(commit.id.as_str())).count())
+}
+
 /// The commits that the member acknowledged after this time.
 pub(super) async fn read(member: &Member, since: f64) -> Result<Vec<Commit>> {
     let log =
@@ -97,7 +124,7 @@ pub(super) struct Audit {
     pub(super) lost: usize,
     /// The sum of the interruptions, in seconds.
     pub(super) interrupted: f64,
-    longest: f64,
+    pub(super) longest: f64,
 }
 
 /// Like [`audit`], and fails if an id is lost.

@@ -17,6 +17,8 @@ pub(super) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 pub(super) const DATABASE: &str = "db";
 pub(super) const PAYLOAD: &str = "client";
 pub(super) const STORAGE_CLASS: &str = "database";
+/// PostgreSQL's default.
+const MAX_CONNECTIONS: u64 = 100;
 const REAPPLY: Duration = Duration::from_secs(3);
 
 pub(super) fn cluster_kind() -> ApiResource {
@@ -41,9 +43,50 @@ pub(super) fn manifest(site: &Site, kind: &str) -> Result<Value> {
     objects.into_iter().find(|one| one["kind"] == kind).with_context(|| format!("the example has no {kind}"))
 }
 
+/// What the cases change in the example's Cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Wanted {
+    pub(super) instances: u64,
+    pub(super) max_connections: u64,
+    pub(super) has_streaming_probe: bool,
+    pub(super) has_broken_archive: bool,
+}
+
+impl Wanted {
+    /// Keeps what an earlier run has left and cannot be undone.
+    fn of(spec: &Value) -> Self {
+        let max_connections = spec["postgresql"]["parameters"]["max_connections"].as_str();
+        Self {
+            instances: if spec["instances"] == 3 { 3 } else { 1 },
+            max_connections: max_connections.and_then(|text| text.parse().ok()).unwrap_or(MAX_CONNECTIONS),
+            has_streaming_probe: spec["probes"]["readiness"]["type"] == "streaming",
+            has_broken_archive: false,
+        }
+    }
+
+    fn apply_to(self, mut cluster: Value) -> Value {
+        let spec = &mut cluster["spec"];
+        spec["instances"] = json!(self.instances);
+        if self.max_connections != MAX_CONNECTIONS {
+            spec["postgresql"]["parameters"]["max_connections"] = json!(self.max_connections.to_string());
+        }
+        if self.has_streaming_probe {
+            spec["probes"]["readiness"] = json!({"type": "streaming", "maximumLag": "32Mi"});
+        }
+        if self.has_broken_archive {
+            let key = json!({"name": "db-password", "key": "username"});
+            spec["backup"]["barmanObjectStore"] = json!({
+                "destinationPath": "s3://missing", "endpointURL": "http://127.0.0.1:1",
+                "s3Credentials": {"accessKeyId": key, "secretAccessKey": key}
+            });
+        }
+        cluster
+    }
+}
+
 /// Applies the Cluster again and again, as a GitOps controller does.
 pub(super) struct Applier {
-    pub(super) instances: watch::Sender<u64>,
+    pub(super) wanted: watch::Sender<Wanted>,
     last: watch::Receiver<Result<(), String>>,
     _task: JoinSet<()>,
 }
@@ -52,14 +95,14 @@ impl Applier {
     pub(super) async fn start(site: &Site) -> Result<Self> {
         let (api, mut cluster) = (api(site, &cluster_kind()), manifest(site, "Cluster")?);
         cluster["spec"]["storage"]["storageClass"] = json!(STORAGE_CLASS);
-        let is_scaled = api.get_opt(DATABASE).await?.is_some_and(|kept| kept.data["spec"]["instances"] == 3);
-        let (instances, wanted) = watch::channel(if is_scaled { 3 } else { 1 });
+        let kept = api.get_opt(DATABASE).await?.map(|mut kept| kept.data["spec"].take());
+        let (wanted, current) = watch::channel(Wanted::of(&kept.unwrap_or_default()));
         let (report, last) = watch::channel(Err("no answer yet".to_owned()));
         let mut task = JoinSet::new();
         task.spawn(async move {
             let params = PatchParams::apply("gitops").force();
             loop {
-                cluster["spec"]["instances"] = json!(*wanted.borrow());
+                let cluster = current.borrow().apply_to(cluster.clone());
                 let result = match timeout(
                     CALL_TIMEOUT,
                     api.patch(DATABASE, &params, &Patch::Apply(&cluster)),
@@ -73,7 +116,11 @@ impl Applier {
                 sleep(REAPPLY).await;
             }
         });
-        Ok(Self { instances, last, _task: task })
+        Ok(Self { wanted, last, _task: task })
+    }
+
+    pub(super) fn wanted(&self) -> Wanted {
+        *self.wanted.borrow()
     }
 
     pub(super) fn last_result(&self) -> Result<()> {

@@ -7,10 +7,11 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::commits::{self, Primary};
-use super::fleet::{Fleet, flagship};
-use super::health::{FOLLOWED, eventually, recover, settle};
+use super::fleet::Fleet;
+use super::health::{FOLLOWED, LIMIT, eventually, recover, settle};
+use super::member::Member;
 use super::timeline::{Step, now};
-use super::{Results, moves};
+use super::{Results, cli, moves};
 use crate::fault::{pause, stop};
 use crate::lab::unblock;
 use crate::site::Announced;
@@ -70,10 +71,7 @@ pub(super) async fn standby_lost(fleet: &Fleet, results: &mut Results) -> Result
     let (primary, standby) = (start.primary, start.standby);
     let watched = primary.site.announced(Announced::Crash)? + MARGIN;
     fleet.cut(standby).await?;
-    let struck = now();
-    commits::await_next(primary).await?;
-    let alone = commits::read(primary, struck).await?;
-    let resumed = alone.iter().find(|commit| commit.start > struck).context("no commit")?.end - struck;
+    let (_, resumed) = commits::resumption(&[primary], now(), LIMIT).await?;
     results.target("resuming without the standby", resumed, RESUME.as_secs_f64());
 
     pause(primary.site.node_names()).await?;
@@ -115,13 +113,7 @@ pub(super) async fn asynchronous(fleet: &Fleet) -> Result<String> {
     fleet.cut(old).await?;
     sleep(takeover + MARGIN).await;
     ensure!(new.timeline.count(Step::LeadPatch, start.time) == 0, "promoted without force-lead");
-    let status = new.status().await?;
-    let term = status["term"].as_u64().max(status["vote"]["term"].as_u64()).context("no term")?;
-    let command = format!(
-        "fleet force-lead --to {} --above-term {term} --i-have-stopped {} --reason test",
-        new.site.name, old.site.name
-    );
-    flagship(&[new], &command.split(' ').collect::<Vec<_>>()).await?;
+    force_lead(new, &[old.site.name]).await?;
     commits::await_next(new).await?;
     unblock().await?;
     let how = recover(fleet).await?;
@@ -129,4 +121,13 @@ pub(super) async fn asynchronous(fleet: &Fleet) -> Result<String> {
     let forced = commits::audit(fleet, start, Primary::Moved).await?;
     ensure!(forced.lost > 0, "the control lost nothing: {forced}");
     Ok(format!("planned: {planned}. Forced: {forced}; {} {how}", old.site.name))
+}
+
+pub(super) async fn force_lead(member: &Member, stopped: &[&str]) -> Result<()> {
+    let status = member.status().await?;
+    let term = status["term"].as_u64().max(status["vote"]["term"].as_u64()).context("no term")?;
+    let (name, stopped) = (member.site.name, stopped.join(","));
+    let command =
+        format!("fleet force-lead --to {name} --above-term {term} --i-have-stopped {stopped} --reason test");
+    cli::succeed(&[member], &command.split(' ').collect::<Vec<_>>()).await
 }

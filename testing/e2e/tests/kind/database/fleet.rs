@@ -3,21 +3,17 @@
 use std::cell::RefCell;
 use std::collections::HashSet;
 
-use anyhow::{Context, Result, ensure};
-use clusters::daemon::Flagship;
-use clusters::kind;
+use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::example::{self, Applier, DATABASE};
-use super::health::{self, eventually};
-use super::timeline::{Timeline, now};
-use super::{setup, variable};
-use crate::lab::{self, PLOTS, SETTLE};
-use crate::pods::Pod;
-use crate::site::{NAMESPACE, Plot, Site};
-use crate::{tell, witness};
-
-const OPERATOR_NAMESPACE: &str = "cnpg-system";
+use super::health::{self, SLOW, eventually};
+use super::member::Member;
+use super::timeline::now;
+use super::{cli, example, rewinds, setup, stalls, variable};
+use crate::lab::{self, PLOTS};
+use crate::site::{Plot, Site};
+use crate::tell;
+use crate::witness::{self, Witness};
 
 pub(super) struct Fleet {
     pub(super) members: [Member; 2],
@@ -25,12 +21,6 @@ pub(super) struct Fleet {
     pub(super) opened: f64,
     /// The ids that an earlier audit has reported.
     pub(super) lost: RefCell<HashSet<String>>,
-}
-
-pub(super) struct Member {
-    pub(super) site: Site,
-    pub(super) timeline: Timeline,
-    pub(super) applier: Applier,
 }
 
 impl Fleet {
@@ -58,18 +48,41 @@ impl Fleet {
 
     /// Returns to the example's settings and to health, from whatever a case has left.
     pub(super) async fn restore(&self) -> Result<()> {
+        self.reset().await?;
+        health::recover_within(self, SLOW).await.map(drop)
+    }
+
+    /// Undoes the faults and settings of any case, also of one in a run that was killed.
+    pub(super) async fn reset(&self) -> Result<()> {
         self.undo_faults().await?;
+        let highest = self.members.iter().map(|member| member.applier.wanted().max_connections).max();
+        for member in &self.members {
+            member.applier.wanted.send_modify(|wanted| {
+                wanted.max_connections = highest.unwrap_or(wanted.max_connections);
+                wanted.has_broken_archive = false;
+            });
+            rewinds::revoke(member).await?;
+            // The kubelet's backoff would last for minutes.
+            for pod in member.instances().await? {
+                if pod.container()["restartCount"].as_u64() > Some(2) {
+                    pod.delete().await?;
+                }
+            }
+        }
         let mut database =
             example::manifest(&self.members[0].site, "MultiCluster")?["spec"]["database"].take();
         database["durability"] = Value::Null;
-        self.edit(&json!({"database": database, "election": {"guard": null}})).await?;
-        health::recover(self).await.map(drop)
+        database["autoRewind"] = Value::Null;
+        self.edit(&json!({"database": database, "election": {"guard": null}})).await
     }
 
     pub(super) async fn undo_faults(&self) -> Result<()> {
         lab::unblock().await?;
+        Witness.wake().await?;
         for member in &self.members {
             member.site.wake().await?;
+            stalls::undo(member).await?;
+            member.site.schedule_anywhere().await?;
             member.scale_operator(1).await?;
         }
         Ok(())
@@ -96,7 +109,14 @@ impl Fleet {
     }
 
     pub(super) async fn flagship(&self, args: &[&str]) -> Result<()> {
-        flagship(&self.members.each_ref(), args).await
+        cli::succeed(&self.members.each_ref(), args).await
+    }
+
+    /// What `flagship status` says first, for the message of a failure.
+    pub(super) async fn summary(&self) -> Result<String> {
+        let status = cli::output(&self.members.each_ref(), &["status"], health::LIMIT).await?;
+        let verb = if status.succeeded { "succeeds" } else { "fails" };
+        Ok(format!("status {verb} with {:?}", status.text.lines().next().unwrap_or_default()))
     }
 
     pub(super) async fn describe(&self) {
@@ -111,72 +131,5 @@ impl Fleet {
 impl Drop for Fleet {
     fn drop(&mut self) {
         lab::unblock_and_unpause();
-    }
-}
-
-/// Runs the CLI with the contexts of these members.
-pub(super) async fn flagship(members: &[&Member], args: &[&str]) -> Result<()> {
-    let contexts: Vec<_> = members.iter().map(|member| format!("kind-{}", member.site.name)).collect();
-    let (program, contexts) = (Flagship::find()?, contexts.join(","));
-    kind::output(&program.path().to_string_lossy(), &[args, &["--context", &contexts]].concat(), SETTLE)
-        .await
-        .map(drop)
-}
-
-impl Member {
-    async fn open(mut site: Site) -> Result<Self> {
-        site.stop_load_balancer();
-        Ok(Self { timeline: Timeline::watch(&site), applier: Applier::start(&site).await?, site })
-    }
-
-    pub(super) async fn multicluster(&self) -> Result<Value> {
-        let name = self.site.name;
-        self.site
-            .get(&format!("/apis/kube-vip.io/v1alpha1/namespaces/{NAMESPACE}/multiclusters/{name}"))
-            .await
-    }
-
-    pub(super) async fn status(&self) -> Result<Value> {
-        Ok(self.multicluster().await?["status"].take())
-    }
-
-    pub(super) async fn cluster(&self) -> Result<Value> {
-        self.site
-            .get(&format!("/apis/postgresql.cnpg.io/v1/namespaces/{NAMESPACE}/clusters/{DATABASE}"))
-            .await
-    }
-
-    pub(super) async fn instances(&self) -> Result<Vec<Pod>> {
-        Pod::list(&self.site, NAMESPACE, "cnpg.io/podRole=instance").await
-    }
-
-    /// The pod that takes writes, or streams from the other cluster.
-    pub(super) async fn primary_pod(&self) -> Result<String> {
-        self.cluster().await?["status"]["currentPrimary"]
-            .as_str()
-            .map(str::to_owned)
-            .context("no currentPrimary")
-    }
-
-    pub(super) async fn scale_operator(&self, replicas: usize) -> Result<()> {
-        let flag = format!("--replicas={replicas}");
-        self.site.kubectl(&["-n", OPERATOR_NAMESPACE, "scale", "deployment", "--all", &flag]).await?;
-        eventually(async || {
-            let count = Pod::list(&self.site, OPERATOR_NAMESPACE, "").await?.len();
-            ensure!(count == replicas, "the operator has {count} pods");
-            Ok(())
-        })
-        .await
-    }
-
-    async fn describe(&self) -> Result<()> {
-        let status = self.status().await?;
-        tell(&format!("{} is {}: {}", self.site.name, status["role"], status["database"]));
-        tell(&format!("  inSync: {}", status["configuration"]["inSync"]));
-        for one in status["conditions"].as_array().into_iter().flatten() {
-            tell(&format!("  {}={} {}: {}", one["type"], one["status"], one["reason"], one["message"]));
-        }
-        tell(&self.site.kubectl(&["get", "clusters.postgresql.cnpg.io,pods", "--request-timeout=3s"]).await?);
-        Ok(())
     }
 }

@@ -6,14 +6,16 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::commits;
-use super::fleet::{Fleet, Member};
+use super::fleet::Fleet;
+use super::member::Member;
 use super::timeline::now;
 use crate::pods::Pod;
 use crate::tell;
 
-/// Long enough for the operator to add instances.
 pub(super) const FOLLOWED: &str = "followed by itself";
-const LIMIT: Duration = Duration::from_secs(240);
+pub(super) const LIMIT: Duration = Duration::from_secs(100);
+/// Long enough for the operator to create instances.
+pub(super) const SLOW: Duration = Duration::from_secs(240);
 const POLL: Duration = Duration::from_millis(500);
 const REPORT: Duration = Duration::from_secs(30);
 
@@ -31,18 +33,28 @@ pub(super) async fn settle(fleet: &Fleet) -> Result<Start<'_>> {
 
 /// Like [`settle`], but rewinds a copy that has diverged. Returns which way it went.
 pub(super) async fn recover(fleet: &Fleet) -> Result<&'static str> {
-    let diverged = eventually(async || {
-        let Start { primary, standby, .. } = roles(fleet).await?;
-        let copies = &primary.status().await?["database"]["members"];
-        if copies[0]["role"] == "Primary" && copies[1]["role"] == "Diverged" {
-            check_cluster(primary).await?;
-            return Ok(Some(standby.site.name));
-        }
-        check(fleet).await.map(|_| None)
+    recover_within(fleet, LIMIT).await
+}
+
+pub(super) async fn recover_within(fleet: &Fleet, limit: Duration) -> Result<&'static str> {
+    let found = within(limit, async || match diverged(fleet).await? {
+        Some(name) => Ok(Some(name)),
+        None => check(fleet).await.map(|_| None),
     });
-    let Some(name) = diverged.await? else { return Ok(FOLLOWED) };
-    fleet.flagship(&["database", "rewind", name, "--yes"]).await?;
+    let Some(name) = found.await? else { return Ok(FOLLOWED) };
+    let timeout = format!("--timeout={}s", limit.as_secs());
+    fleet.flagship(&["database", "rewind", name, "--yes", &timeout]).await?;
     settle(fleet).await.map(|_| "rewound")
+}
+
+/// The member whose copy has diverged from a healthy primary.
+pub(super) async fn diverged(fleet: &Fleet) -> Result<Option<&'static str>> {
+    let Start { primary, standby, .. } = roles(fleet).await?;
+    let copies = &primary.status().await?["database"]["members"];
+    if copies[0]["role"] != "Primary" || copies[1]["role"] != "Diverged" {
+        return Ok(None);
+    }
+    check_cluster(primary).await.map(|()| Some(standby.site.name))
 }
 
 async fn roles(fleet: &Fleet) -> Result<Start<'_>> {
@@ -53,7 +65,7 @@ async fn roles(fleet: &Fleet) -> Result<Start<'_>> {
     Ok(Start { primary, standby, time: now() })
 }
 
-async fn check(fleet: &Fleet) -> Result<Start<'_>> {
+pub(super) async fn check(fleet: &Fleet) -> Result<Start<'_>> {
     let start = roles(fleet).await?;
     for (member, role) in [(start.primary, "Primary"), (start.standby, "Standby")] {
         check_member(member, role).await.context(member.site.name)?;
@@ -90,7 +102,7 @@ async fn check_cluster(member: &Member) -> Result<()> {
     member.applier.last_result()?;
     let status = &member.cluster().await?["status"];
     let (phase, ready) = (&status["phase"], &status["readyInstances"]);
-    let is_complete = *ready == *member.applier.instances.borrow();
+    let is_complete = *ready == member.applier.wanted().instances;
     ensure!(phase == "Cluster in healthy state" && is_complete, "{phase} with {ready} ready instances");
     Ok(())
 }
@@ -101,17 +113,23 @@ fn condition<'a>(object: &'a Value, kind: &str) -> Result<&'a Value> {
         .with_context(|| format!("no current condition {kind}"))
 }
 
-/// Repeats a check until it passes, and reports its error during a long wait.
 pub(super) async fn eventually<T>(check: impl AsyncFn() -> Result<T>) -> Result<T> {
+    within(LIMIT, check).await
+}
+
+/// Repeats a check until it passes, and reports its error during a long wait.
+pub(super) async fn within<T>(limit: Duration, check: impl AsyncFn() -> Result<T>) -> Result<T> {
     let (started, mut report) = (Instant::now(), REPORT);
     loop {
         match Box::pin(check()).await {
-            Err(_) if started.elapsed() < report => tokio::time::sleep(POLL).await,
-            Err(error) if report < LIMIT => {
-                tell(&format!("  waiting for {report:?}: {error:#}"));
-                report += REPORT;
+            Err(error) if started.elapsed() < limit => {
+                if started.elapsed() > report {
+                    tell(&format!("  waiting for {report:?}: {error:#}"));
+                    report += REPORT;
+                }
+                tokio::time::sleep(POLL).await;
             }
-            result => return result.with_context(|| format!("still after {LIMIT:?}")),
+            result => return result.with_context(|| format!("still after {limit:?}")),
         }
     }
 }

@@ -1,13 +1,21 @@
 //! `examples/database` with the real operator. `docs/dev/kind.md` describes the cases and variables.
 
+mod blocked_moves;
+mod cli;
 mod commits;
 mod example;
 mod failures;
 mod fleet;
 mod health;
+mod instances;
+mod member;
 mod moves;
+mod outages;
+mod restarts;
+mod rewinds;
 mod settings;
 mod setup;
+mod stalls;
 mod timeline;
 
 use std::time::Instant;
@@ -17,6 +25,7 @@ use anyhow::{Context, Result, ensure};
 use crate::{lab, tell};
 use failures::Fault;
 use fleet::Fleet;
+use restarts::Restart;
 
 #[derive(Clone, Copy)]
 enum Case {
@@ -30,11 +39,23 @@ enum Case {
     Guard,
     Adopt,
     Removal,
+    Restart(Restart),
+    PrimaryDown,
+    CrashLoop,
+    RolledBack,
+    SlowLink,
+    Parameters,
+    ArchiveFailing,
+    AutoRewind,
+    ForcedNoRewind,
+    LogGone,
     Instances,
+    ReplicaBlocked,
+    InstancesCut,
 }
 
-/// Each with its default number of runs.
-const CASES: [(&str, Case, usize); 15] = [
+/// Each with its default number of runs. The last three leave 3 instances.
+const CASES: [(&str, Case, usize); 29] = [
     ("switchovers", Case::Switchover, 20),
     ("killed", Case::Failover(Fault::Killed), 3),
     ("cut", Case::Failover(Fault::Cut), 3),
@@ -49,7 +70,21 @@ const CASES: [(&str, Case, usize); 15] = [
     ("guard", Case::Guard, 1),
     ("adopt", Case::Adopt, 1),
     ("removal", Case::Removal, 1),
+    ("restart", Case::Restart(Restart::Primary), 5),
+    ("parameter-change", Case::Restart(Restart::Parameter), 5),
+    ("operator-restart", Case::Restart(Restart::Operator), 5),
+    ("primary-down", Case::PrimaryDown, 1),
+    ("crash-loop", Case::CrashLoop, 1),
+    ("rolled-back", Case::RolledBack, 1),
+    ("slow-link", Case::SlowLink, 1),
+    ("parameters", Case::Parameters, 1),
+    ("archive-failing", Case::ArchiveFailing, 1),
+    ("auto-rewind", Case::AutoRewind, 1),
+    ("forced-no-rewind", Case::ForcedNoRewind, 1),
+    ("log-gone", Case::LogGone, 1),
     ("instances", Case::Instances, 1),
+    ("replica-blocked", Case::ReplicaBlocked, 1),
+    ("instances-cut", Case::InstancesCut, 1),
 ];
 
 /// What is reported at the end.
@@ -83,7 +118,19 @@ impl Case {
             Self::Guard => settings::guard(fleet).await,
             Self::Adopt => settings::adopt(fleet).await,
             Self::Removal => settings::removal(fleet).await,
-            Self::Instances => settings::instances(fleet).await,
+            Self::Restart(restart) => restarts::run(fleet, restart, index, results).await,
+            Self::PrimaryDown => outages::primary_down(fleet, results).await,
+            Self::CrashLoop => outages::crash_loop(fleet, results).await,
+            Self::RolledBack => outages::rolled_back(fleet, results).await,
+            Self::SlowLink => stalls::slow_link(fleet, results).await,
+            Self::Parameters => blocked_moves::parameters(fleet).await,
+            Self::ArchiveFailing => blocked_moves::archive_failing(fleet).await,
+            Self::AutoRewind => rewinds::automatic(fleet).await,
+            Self::ForcedNoRewind => rewinds::not_after_force_lead(fleet).await,
+            Self::LogGone => rewinds::log_gone(fleet).await,
+            Self::Instances => instances::local_failovers(fleet).await,
+            Self::ReplicaBlocked => stalls::replica_blocked(fleet, results).await,
+            Self::InstancesCut => instances::cut(fleet).await,
         }
     }
 }
@@ -110,6 +157,9 @@ pub(crate) async fn run() -> Result<()> {
                     tell(&format!("FAILED {name} {number} ({:.0?}): {error:#}", started.elapsed()));
                     fleet.describe().await;
                     results.failed.push(name.to_owned());
+                    if let Err(error) = fleet.reset().await {
+                        tell(&format!("cannot undo the faults of {name}: {error:#}"));
+                    }
                     break;
                 }
             }

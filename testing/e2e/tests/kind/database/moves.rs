@@ -6,8 +6,9 @@ use anyhow::{Context, Result, ensure};
 
 use super::Results;
 use super::commits::{self, Audit, Primary};
-use super::fleet::{Fleet, Member};
-use super::health::{Start, eventually, settle};
+use super::fleet::Fleet;
+use super::health::{LIMIT, Start, eventually, settle};
+use super::member::Member;
 use super::timeline::{Step, now};
 use crate::{pods, tell};
 
@@ -46,8 +47,32 @@ pub(super) async fn switchover(fleet: &Fleet) -> Result<Switchover> {
     finish(fleet, start).await
 }
 
+/// Waits for the command, and fails if the new primary restarts after its report of success.
+pub(super) async fn lasting(fleet: &Fleet) -> Result<Switchover> {
+    let start = settle(fleet).await?;
+    let timeout = format!("--timeout={}s", LIMIT.as_secs());
+    fleet.flagship(&["switchover", "--to", start.standby.site.name, &timeout]).await?;
+    let reported = now();
+    await_last_restart(start.standby).await?;
+    let done = finish(fleet, start).await?;
+    let late = start.standby.start_time().await? - reported;
+    ensure!(late < 0.0, "the new primary restarted {late:.1} s after the command had reported success");
+    Ok(done)
+}
+
+/// After a promotion, the operator changes `archive_mode`, which takes a restart.
+pub(super) async fn await_last_restart(primary: &Member) -> Result<()> {
+    let query =
+        "select current_setting('archive_mode') = 'on' and not bool_or(pending_restart) from pg_settings";
+    eventually(async || {
+        ensure!(primary.sql(query).await? == "t", "the new primary has yet to restart");
+        Ok(())
+    })
+    .await
+}
+
 pub(super) async fn measured(fleet: &Fleet, results: &mut Results) -> Result<String> {
-    let done = switchover(fleet).await?;
+    let done = lasting(fleet).await?;
     let line = done.to_string();
     results.target("Flagship's share of a switchover", done.own_share(), OWN_SHARE_SECONDS);
     results.switchovers.push(done);

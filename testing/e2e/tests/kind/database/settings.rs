@@ -3,10 +3,11 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::commits::{self, Audit, Primary};
+use super::commits::{self, Primary};
 use super::failures::{self, Fault};
-use super::fleet::{Fleet, Member};
+use super::fleet::Fleet;
 use super::health::{eventually, settle};
+use super::member::Member;
 use super::{example, moves};
 
 pub(super) async fn rebuild(fleet: &Fleet) -> Result<String> {
@@ -68,49 +69,4 @@ pub(super) async fn removal(fleet: &Fleet) -> Result<String> {
     }
     fleet.restore().await?;
     Ok(commits::verify(fleet, start, Primary::Stayed).await?.to_string())
-}
-
-pub(super) async fn instances(fleet: &Fleet) -> Result<String> {
-    let start = settle(fleet).await?;
-    let is_scaled = *start.standby.applier.instances.borrow() == 3;
-    let refusal =
-        if is_scaled { "2 not tried" } else { refuse_two(start.standby).await.map(|()| "2 refused")? };
-    for member in &fleet.members {
-        member.applier.instances.send_replace(3);
-    }
-    commits::await_next(start.primary).await?;
-    let scaled = commits::verify(fleet, start, Primary::Stayed).await.context("scale to 3")?;
-    let primary = local_failover(fleet, start.primary).await.context("failover in the primary's cluster")?;
-    let standby = local_failover(fleet, start.standby).await.context("failover in the standby's cluster")?;
-    let planned = moves::switchover(fleet).await.context("switchover")?;
-    Ok(format!(
-        "{refusal}. Scaling to 3: {scaled}. Local failover of the primary: {primary}. Of the standby: {standby}. \
-         Switchover: {planned}"
-    ))
-}
-
-async fn refuse_two(member: &Member) -> Result<()> {
-    member.applier.instances.send_replace(2);
-    eventually(async || {
-        let problems = member.status().await?["database"]["problems"].to_string();
-        ensure!(problems.contains("spec.instances"), "2 instances are not refused: {problems}");
-        Ok(())
-    })
-    .await
-}
-
-async fn local_failover(fleet: &Fleet, member: &Member) -> Result<Audit> {
-    let start = settle(fleet).await?;
-    let name = member.primary_pod().await?;
-    let pod =
-        member.instances().await?.into_iter().find(|pod| pod.name() == name).context("no primary pod")?;
-    // A clean shutdown would send the replicas everything.
-    pod.init_process().await?.signal("-KILL").await?;
-    pod.delete().await?;
-    eventually(async || {
-        ensure!(member.primary_pod().await? != name, "no instance has taken over from {name}");
-        Ok(())
-    })
-    .await?;
-    commits::verify(fleet, start, Primary::Stayed).await
 }

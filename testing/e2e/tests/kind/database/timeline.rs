@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::example::{PAYLOAD, api, cluster_kind, member_kind};
-use crate::lab::SETTLE;
+use super::health::LIMIT;
 use crate::pods::selector;
 use crate::site::Site;
 
@@ -34,6 +34,8 @@ pub(super) enum Step {
     PrimaryStored,
     LeadPatch,
     PayloadCreated,
+    StandbyEvicted,
+    StandbyAdmitted,
 }
 
 #[derive(Clone, Copy)]
@@ -77,8 +79,8 @@ impl Timeline {
     pub(super) async fn wait(&self, step: Step, since: f64) -> Result<Seen> {
         let find = |all: &[Seen]| all.iter().copied().rfind(|seen| seen.step == step && seen.time > since);
         let mut seen = self.seen.clone();
-        let all = timeout(SETTLE, seen.wait_for(|all| find(all).is_some())).await;
-        all.ok().and_then(|all| find(&all.ok()?)).with_context(|| format!("no {step:?} within {SETTLE:?}"))
+        let all = timeout(LIMIT, seen.wait_for(|all| find(all).is_some())).await;
+        all.ok().and_then(|all| find(&all.ok()?)).with_context(|| format!("no {step:?} within {LIMIT:?}"))
     }
 }
 
@@ -117,7 +119,10 @@ fn steps_between(before: &Value, after: &Value, kind: &str, member: &str) -> Vec
         after.pointer(path).filter(|new| before.pointer(path) != Some(new)).and_then(Value::as_str)
     };
     let stored = |field: &str| changed(&format!("/status/configuration/inSync/{field}"));
+    let has_standby = |object: &Value| object.pointer("/status/configuration/inSync/standby").is_some();
     let steps = [
+        (has_standby(before) && !has_standby(after)).then_some(Step::StandbyEvicted),
+        (!has_standby(before) && has_standby(after)).then_some(Step::StandbyAdmitted),
         stored("successor/member").map(|_| Step::SuccessorStored),
         stored("token").map(|_| Step::TokenStored),
         stored("primary/member").map(|_| Step::PrimaryStored),
