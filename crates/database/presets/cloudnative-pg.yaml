@@ -43,6 +43,16 @@ status:
   identity: /status/systemID
   # These change before another instance takes over.
   instance: [/status/targetPrimary, /status/targetPrimaryTimestamp]
+  unready: {path: /status/readyInstances, oneOf: [null, 0]}
+  archiveFailing: {path: /status/conditions, contains: [{type: ContinuousArchiving, status: "False"}]}
+
+# A standby with a lower value than the primary stops its replay.
+limits:
+- {path: /spec/postgresql/parameters/max_connections, default: 100}
+- {path: /spec/postgresql/parameters/max_locks_per_transaction, default: 64}
+- {path: /spec/postgresql/parameters/max_worker_processes, default: 32}
+- {path: /spec/postgresql/parameters/max_wal_senders, default: 10}
+- {path: /spec/postgresql/parameters/max_prepared_transactions, default: 0}
 
 synchronous:
   field: /spec/postgresql/synchronous
@@ -56,6 +66,17 @@ synchronous:
   supported:
     check: {not: {path: /spec/instances, oneOf: [2]}}
     remedy: set spec.instances to 1, or to at least 3. With 2, commits hang while either is down
+  # The operator names a Ready replica in the list, and by default one that does not stream stays Ready.
+  recommend:
+  - check:
+      any:
+      - {path: /spec/instances, oneOf: [1]}
+      - all:
+        - {path: /spec/probes/readiness/type, oneOf: [streaming]}
+        - {path: /spec/probes/readiness/periodSeconds, oneOf: [1, 2, 3]}
+    remedy: >-
+      set spec.probes.readiness to {type: streaming, maximumLag: 32Mi, periodSeconds: 3}, or commits hang while a local
+      replica does not stream
   layouts:
   - name: single
     when: {path: /spec/instances, oneOf: [1]}
@@ -64,6 +85,7 @@ synchronous:
   - name: replicated
     when: {path: /spec/instances, atLeast: 2}
     enterWhen: {path: /status/readyInstances, atLeast: 2}
+    localReplica: true
     wait:
       {method: first, number: 2, maxStandbyNamesFromCluster: 1, standbyNamesPre: ["${PEER}-${NAME}-0"], failoverQuorum: true}
     alone: {method: first, number: 1, maxStandbyNamesFromCluster: 1, failoverQuorum: true}
@@ -95,20 +117,72 @@ probe:
   peer: {path: "", contains: {applicationName: "${PEER}-${NAME}-0", state: streaming}}
   synchronous: {path: /syncState, oneOf: [sync]}
   flushed: /flushLsn
+  # The second is that of the last checkpoint, so it can be outdated.
+  timeline: [/currentWAL, /timeLineID]
+  session: /sessionID
+  replayed: /replayLsn
+  replayPaused: {path: /replayPaused, oneOf: [true]}
+  disconnected: {path: /isWalReceiverActive, oneOf: [false]}
+  recommend:
+  - check:
+      any:
+      - {path: /instanceManagerVersion, oneOf: [null, ""]}
+      - {path: /instanceManagerVersion, minVersion: 1.30.2}
+    remedy: >-
+      upgrade the CloudNativePG operator to 1.30.2 or later. With an older one, commits can hang after a promotion
 
 rebuild:
 - check: {path: /spec/bootstrap/pg_basebackup/source, oneOf: ["${PEER}"]}
   remedy: replace spec.bootstrap in your manifest with pg_basebackup from the source ${PEER}
+# The operator lets a new Cluster archive only to an empty destination.
+- check:
+    any:
+    - {path: /metadata/annotations/kube-vip.io~1rebuild-confirmed, oneOf: [empty-archive]}
+    - {path: /metadata/annotations/cnpg.io~1skipEmptyWalArchiveCheck, oneOf: [enabled]}
+    - all:
+      - {path: /spec/backup/barmanObjectStore, oneOf: [null]}
+      - {not: {path: /spec/plugins, contains: [{isWALArchiver: true}]}}
+  remedy: >-
+    give its WAL archive an empty destination, such as a new serverName, or the new copy cannot archive and fills its volume.
+    Then annotate the Cluster with kube-vip.io/rebuild-confirmed=empty-archive
 
 rewind:
   container: postgres
+  # What the primary no longer has can come from its archive.
+  checkUnless:
+    any:
+    - {path: /spec/externalClusters, contains: [{name: "${PEER}", barmanObjectStore: {}}]}
+    - {path: /spec/externalClusters, contains: [{name: "${PEER}", plugin: {}}]}
+  check:
+  - bash
+  - -ec
+  - |
+    set -o pipefail
+    cd "$PGDATA"
+    export LC_ALL=C PGCONNECT_TIMEOUT=10
+    ask() { psql -XAtc "$1" "$(postgres -C primary_conninfo)"; }
+    own=$(pg_controldata | awk '/^(Latest checkpoint.s TimeLineID|Min recovery ending loc.s timeline):/ && $NF > n {n = $NF} END {print n}')
+    # The copy resumes where the primary's history leaves the copy's timeline.
+    fork=$(ask "select convert_from(pg_read_binary_file('pg_wal/' || max(f)), 'LATIN1') from pg_ls_dir('pg_wal') f
+      where f ~ '^[0-9A-F]{8}[.]history$'" | awk -v own="$own" '$1 == own {print $2}')
+    [[ $fork =~ ^[0-9A-F]+/[0-9A-F]+$ ]] || exit 0
+    kept=$(ask "select count(*) from pg_ls_dir('pg_wal') f
+      where f ~ '^[0-9A-F]{24}$' and right(f, 16) <= right(pg_walfile_name('$fork'::pg_lsn + 1), 16)")
+    if [ "$kept" = 0 ]; then echo "the primary no longer has the WAL from $fork, where the copies diverged" >&2; exit 3; fi
   command:
   - bash
   - -ec
   - |
     cd "$PGDATA"
+    exec 9>/controller/flagship-rewind.lock
+    flock -n 9 || { echo "another rewind is running" >&2; exit 1; }
     for _ in $(seq 120); do pg_ctl status >/dev/null || break; sleep 1; done
     if pg_ctl status; then echo "PostgreSQL is still running" >&2; exit 1; fi
+    # An earlier run has finished, and PostgreSQL has not started since.
+    if grep -qs pg_rewind backup_label && LC_ALL=C pg_controldata | grep -q 'state: *in archive recovery'; then
+      touch standby.signal
+      exit 0
+    fi
     source=$(postgres -C primary_conninfo)
     # pg_rewind copies the primary's settings over this instance's.
     cp override.conf custom.conf /controller/

@@ -9,9 +9,18 @@ mod coordinator;
 mod observation;
 mod planted;
 mod preset;
+mod record;
 
 pub use coordinator::{Action, Coordinator, Policy};
 pub use observation::{Observation, Probe, Replication, Settings};
 #[cfg(feature = "planted-bugs")]
 pub use planted::PlantedBug;
 pub use preset::{FIELD_MANAGER, Names, ObjectType, Preset, ROLE_ANNOTATION, Rewind, Site, stored_peer};
+pub use record::Record;
+
+/// For the crates of this workspace, and unstable.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::coordinator::continuity::{is_ahead, is_comparable};
+    pub use crate::coordinator::outage::{Cause, Stopped};
+}

@@ -1,5 +1,9 @@
 //! What a member sees of its copy.
 
+use flagship_types::{DatabaseReport, LogPosition};
+
+use crate::record::Record;
+
 /// The part of the database object that Flagship writes. Each setting takes effect later, and independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settings {
@@ -53,6 +57,34 @@ pub struct Observation {
     pub restart_pending: bool,
     /// What the running database says.
     pub probe: Probe,
+    /// The end of the running database's log.
+    pub log: Option<LogPosition>,
+    /// Changes whenever another local instance takes over.
+    pub local_instance: u64,
+    /// Changes when the probed process restarts; 0 if unknown.
+    pub session: u64,
+    /// The operator says that no instance takes connections.
+    pub unready: bool,
+    /// The object says to keep the database stopped, whoever wrote that.
+    pub fenced: bool,
+    /// If a primary's commits also wait for a local replica: how much of the log that has on disk, or 0 without one.
+    pub replica_flushed: Option<u64>,
+    /// How much of its log a standby has applied.
+    pub replayed: Option<u64>,
+    /// A standby has stopped applying its log.
+    pub replay_paused: bool,
+    /// A standby is not connected to the primary.
+    pub disconnected: bool,
+    /// The preset can tell whether a standby is connected.
+    pub detects_disconnect: bool,
+    /// The object lacks something that only an adoption requires.
+    pub lacks_recommended: bool,
+    /// The log cannot be archived.
+    pub archive_failing: bool,
+    /// See [`DatabaseReport::limits`].
+    pub limits: [u32; DatabaseReport::MAX_LIMITS],
+    /// What the last role patch stored.
+    pub record: Record,
 }
 
 /// The answer of the running database.

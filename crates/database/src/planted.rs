@@ -19,4 +19,10 @@ pub enum PlantedBug {
     StandbyDoesNotWait,
     /// A replaced primary is not halted, and its commits stop waiting (E159).
     OldPrimaryStopsWaiting,
+    /// Every answer of a primary that keeps crashing resets its downtime (E162).
+    AnswerResetsDowntime,
+    /// A primary that has just restarted evicts the standby before that could reconnect (E163).
+    EvictedAfterRestart,
+    /// A restarted primary's log is not compared with the standby's (E164).
+    LogsNotCompared,
 }

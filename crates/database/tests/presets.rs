@@ -1,7 +1,7 @@
 //! The built-in preset on objects and probe answers, and presets that must be refused.
 
-use flagship_database::{Names, Preset, Probe, ROLE_ANNOTATION, Replication, Settings, Site};
-use flagship_types::Durability;
+use flagship_database::{Names, Preset, Probe, ROLE_ANNOTATION, Record, Replication, Settings, Site};
+use flagship_types::{Durability, LogPosition};
 use json_patch::merge;
 use serde_json::{Value, json};
 
@@ -89,6 +89,71 @@ fn commits_wait_for_a_local_replica_once_one_was_ready() {
         assert_eq!(object["spec"]["postgresql"]["synchronous"]["number"], number);
         assert_eq!(site().observe(&object, None).fit, fit);
     }
+}
+
+#[test]
+fn three_instances_need_a_readiness_probe_that_only_an_adoption_requires() {
+    let three = with(&cluster(), &json!({"spec": {"instances": 3}}));
+    let seen = site().observe(&three, None);
+    assert!(
+        seen.fit && seen.lacks_recommended && site().warnings(&three, None)[0].contains("probes.readiness")
+    );
+    let probe = json!({"spec": {"probes": {"readiness": {"type": "streaming", "periodSeconds": 3}}}});
+    assert!(!site().observe(&with(&three, &probe), None).lacks_recommended);
+}
+
+#[test]
+fn a_primarys_timeline_is_that_of_its_current_wal_file() {
+    let answer = json!({"isPrimary": true, "currentLsn": "0/9", "currentWAL": "0000000A0000000000000001", "timeLineID": 9});
+    assert_eq!(site().observe(&cluster(), Some(&answer)).log, Some(LogPosition::new(10, 9)));
+}
+
+#[test]
+fn an_old_operator_is_named() {
+    for (version, is_old) in [
+        ("1.28.0", true),
+        ("1.30.1", true),
+        ("1.30.2", false),
+        ("1.30.10", false),
+        ("1.31.0-rc1", false),
+        ("", false),
+    ] {
+        let warnings = site().warnings(&cluster(), Some(&json!({"instanceManagerVersion": version})));
+        assert_eq!(warnings.iter().any(|warning| warning.contains("1.30.2")), is_old, "{version}");
+    }
+}
+
+#[test]
+fn the_record_belongs_to_one_object_and_survives_other_patches() {
+    let mut record = Record::default();
+    (record.behind, record.uncompared) = (true, Some((2, u64::MAX)));
+    let stored = with(&cluster(), &site().role_patch_with(&cluster(), LEADING, None, record));
+    assert_eq!(site().observe(&set(&stored, Settings { halt: true, ..LEADING }), None).record, record);
+    let restored = with(&stored, &json!({"metadata": {"uid": "u2"}}));
+    assert_eq!(site().observe(&restored, None).record, Record::default());
+}
+
+#[test]
+fn only_a_synchronous_local_replica_acknowledges_for_its_cluster() {
+    let three =
+        set(&with(&cluster(), &json!({"spec": {"instances": 3}, "status": {"readyInstances": 3}})), LEADING);
+    let row = |name, state, lsn| json!({"applicationName": name, "state": "streaming", "syncState": state, "flushLsn": lsn});
+    let flushed = |object: &Value, local| {
+        let rows = [row("b-db-0", "sync", "0/9"), row("db-2", local, "0/7"), row("db-3", "async", "0/8")];
+        site()
+            .observe(object, Some(&json!({"isPrimary": true, "currentLsn": "0/9", "replicationInfo": rows})))
+            .replica_flushed
+    };
+    assert_eq!([flushed(&three, "sync"), flushed(&three, "async")], [Some(7), Some(0)]);
+    assert_eq!(flushed(&set(&cluster(), LEADING), "async"), None);
+}
+
+#[test]
+fn the_log_is_not_checked_if_an_archive_can_supply_it() {
+    let (site, mut archived) = (site(), cluster());
+    archived["spec"]["externalClusters"][1]["plugin"] = json!({"name": "archive"});
+    let rewind = site.rewind().unwrap();
+    assert!(rewind.check(&cluster()).is_some() && rewind.check(&archived).is_none());
 }
 
 #[test]

@@ -10,7 +10,7 @@ use rand_pcg::Pcg32;
 
 #[cfg(feature = "planted-bugs")]
 use crate::io::Record;
-use crate::io::{Directive, Event, Input, Message, Output, Restored, Spec, Stats};
+use crate::io::{Directive, Event, Input, Message, NoSwitchover, Output, Restored, Spec, Stats};
 use crate::planted::PlantedBug;
 use crate::state::followed::Followed;
 use crate::state::free_lead::FreeLead;
@@ -36,6 +36,8 @@ pub struct Election {
     pub(crate) spec: Spec,
     pub(crate) health: Health,
     pub(crate) database: Option<DatabaseReport>,
+    /// Why the lead stays although the database has failed, as last reported.
+    pub(crate) database_stays: Option<NoSwitchover>,
     rng: Pcg32,
     pub(crate) now: Instant,
     pub(crate) started: Instant,
@@ -106,6 +108,7 @@ impl Election {
             spec,
             health: Health::default(),
             database: None,
+            database_stays: None,
             rng: Pcg32::seed_from_u64(seed),
             now,
             started: now,

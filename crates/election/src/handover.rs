@@ -209,7 +209,7 @@ impl Election {
 
     /// Why that peer does not get the lead now; `None`: it can.
     fn unfit_for(&self, peer: &Peer, reason: ResignReason) -> Option<Unfit> {
-        if !peer.can_succeed(reason) {
+        if !self.is_fit_successor(peer, reason) {
             return Some(why_unfit(peer));
         }
         if let Some(why) = self.database_refuses(peer, reason) {

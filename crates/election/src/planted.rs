@@ -76,6 +76,8 @@ pub enum PlantedBug {
     VersionsRunOut,
     /// A leader adopts an earlier leader's in-sync set that was never committed.
     AbandonedSetAdopted,
+    /// A leader whose database has failed keeps the lead while its payload is ready.
+    ReadyPayloadKeepsFailedDatabase,
 }
 
 impl crate::Election {

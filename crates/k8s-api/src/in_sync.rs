@@ -54,7 +54,8 @@ impl From<&InSyncSet> for InSyncStatus {
 }
 
 impl InSyncStatus {
-    pub(crate) fn parse(&self) -> Result<InSyncSet, String> {
+    /// The set that it describes.
+    pub fn parse(&self) -> Result<InSyncSet, String> {
         let number = |text: &str| {
             u64::from_str_radix(text, 16).map_err(|_| format!("{text:?} is not a hexadecimal number"))
         };

@@ -108,13 +108,17 @@ pub struct DatabaseReport {
     pub role: DatabaseRole,
     /// It can take part in a planned move now.
     pub ready: bool,
+    /// It is a standby whose promotion could begin now, although perhaps not in a planned move.
+    pub promotable: bool,
     /// The end of a standby's log, while it is not connected to the primary.
     pub disconnected_at: Option<LogPosition>,
     /// Why the database should not move away from a working primary.
     pub obstacle: Option<MoveObstacle>,
-    /// Why the leader's copy gives up the lead.
-    pub failure: Option<DatabaseFailure>,
-    /// The settings that a standby needs at least as high as the primary, in the preset's order; 0 if unknown.
+    /// It is the leader's copy, cannot commit, and asks for a failover.
+    pub hands_over: bool,
+    /// It is the primary, and may lack acknowledged commits that the standby has.
+    pub behind: bool,
+    /// The settings that a standby needs at least as high as the primary, in the preset's order.
     pub limits: [u32; Self::MAX_LIMITS],
     /// The id of the primary that this copy replaced while it was in sync, until that one follows; otherwise 0.
     pub replaced: u64,
@@ -175,16 +179,6 @@ impl MoveObstacle {
             Self::ArchiveFailing => "ArchiveFailing",
         }
     }
-}
-
-/// Why a leader's copy cannot stay the primary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum DatabaseFailure {
-    /// It has been unable to commit for too long.
-    Unavailable,
-    /// It may lack acknowledged commits that the standby has.
-    Behind,
 }
 
 /// What the election lets a member do with its copy.

@@ -20,8 +20,8 @@ pub use address::{AddressError, PeerAddress};
 pub use causes::with_causes;
 pub use close::CloseCode;
 pub use database::{
-    DatabaseCopy, DatabaseDuty, DatabaseFailure, DatabaseReport, DatabaseRole, DatabaseView, Durability,
-    InSyncSet, LogPosition, MoveObstacle,
+    DatabaseCopy, DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, Durability, InSyncSet,
+    LogPosition, MoveObstacle,
 };
 pub use identity::{ClusterIdentity, IdentityError, MemberIdentity, TrustDomain};
 pub use metadata::{FAILURES_THAT_BAR_FAILBACK, Failback, FleetConfig, Health, Metadata, Mode, Pause, Role};

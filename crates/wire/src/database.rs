@@ -1,8 +1,6 @@
 //! The in-sync set and a member's database report, to protobuf and back.
 
-use flagship_types::{
-    DatabaseCopy, DatabaseFailure, DatabaseReport, DatabaseRole, InSyncSet, LogPosition, MoveObstacle,
-};
+use flagship_types::{DatabaseCopy, DatabaseReport, DatabaseRole, InSyncSet, LogPosition, MoveObstacle};
 
 use crate::DecodeError;
 use crate::fields::member;
@@ -21,10 +19,6 @@ const OBSTACLES: [(MoveObstacle, pb::MoveObstacle); 4] = [
     (MoveObstacle::ReplayBehind, pb::MoveObstacle::ReplayBehind),
     (MoveObstacle::ParametersTooLow, pb::MoveObstacle::ParametersTooLow),
     (MoveObstacle::ArchiveFailing, pb::MoveObstacle::ArchiveFailing),
-];
-const FAILURES: [(DatabaseFailure, pb::DatabaseFailure); 2] = [
-    (DatabaseFailure::Unavailable, pb::DatabaseFailure::Unavailable),
-    (DatabaseFailure::Behind, pb::DatabaseFailure::Behind),
 ];
 
 pub(crate) fn encode_set(set: &InSyncSet) -> pb::InSyncSet {
@@ -70,9 +64,11 @@ pub(crate) fn encode_report(report: DatabaseReport) -> pb::DatabaseReport {
             .disconnected_at
             .map(|end| pb::LogPosition { timeline: end.timeline, offset: end.offset }),
         obstacle: encode_variant(&OBSTACLES, report.obstacle),
-        failure: encode_variant(&FAILURES, report.failure),
+        hands_over: report.hands_over,
+        behind: report.behind,
         limits: report.limits[..used].to_vec(),
         replaced: report.replaced,
+        promotable: report.promotable,
     }
 }
 
@@ -81,9 +77,9 @@ pub(crate) fn decode_report(sent: &pb::DatabaseReport) -> DatabaseReport {
     let mut report = DatabaseReport::new(sent.id, sent.instance, role, sent.ready);
     report.disconnected_at = sent.disconnected_at.map(|end| LogPosition::new(end.timeline, end.offset));
     report.obstacle = decode_variant(&OBSTACLES, &sent.obstacle());
-    report.failure = decode_variant(&FAILURES, &sent.failure());
+    (report.hands_over, report.behind) = (sent.hands_over, sent.behind);
     report.limits.iter_mut().zip(&sent.limits).for_each(|(own, sent)| *own = *sent);
-    report.replaced = sent.replaced;
+    (report.replaced, report.promotable) = (sent.replaced, sent.promotable);
     report
 }
 

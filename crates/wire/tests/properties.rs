@@ -12,9 +12,9 @@ use flagship_membership::{
     Verdict,
 };
 use flagship_types::{
-    Callsign, CloseCode, ConfigVersion, DatabaseCopy, DatabaseFailure, DatabaseReport, DatabaseRole, Epoch,
-    Failback, FleetConfig, Health, InSyncSet, Incarnation, LogPosition, MemberName, Metadata, Mode,
-    MoveObstacle, Pause, PeerAddress, Rank, Role, Term,
+    Callsign, CloseCode, ConfigVersion, DatabaseCopy, DatabaseReport, DatabaseRole, Epoch, Failback,
+    FleetConfig, Health, InSyncSet, Incarnation, LogPosition, MemberName, Metadata, Mode, MoveObstacle,
+    Pause, PeerAddress, Rank, Role, Term,
 };
 use flagship_wire::internal::pb;
 use flagship_wire::{
@@ -117,10 +117,9 @@ fn metadata() -> impl Strategy<Value = Metadata> {
                     let mut report = DatabaseReport::new(!number, 7, *role, takeover_seconds > 99);
                     report.disconnected_at = (number % 3 == 0).then(|| LogPosition::new(number, !number));
                     report.obstacle = MoveObstacle::ALL.get(choice % 5).copied();
-                    report.failure =
-                        [DatabaseFailure::Unavailable, DatabaseFailure::Behind].get(choice % 3).copied();
+                    (report.hands_over, report.behind) = (choice % 3 == 1, choice % 5 == 1);
                     report.limits[choice % 7] = takeover_seconds.into();
-                    report.replaced = number;
+                    (report.replaced, report.promotable) = (number, number % 2 == 0);
                     report
                 }),
             }

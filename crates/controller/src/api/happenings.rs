@@ -274,7 +274,7 @@ fn elected(own: &MemberName, ascent: &Ascent) -> String {
         AscentReason::Silence => format!("{former} became unreachable"),
         AscentReason::Rank => format!("{former} handed over to this higher-ranked member"),
         AscentReason::Switchover => format!("an administrator requested a switchover from {former}"),
-        AscentReason::Unhealthy => format!("the payload in {former} did not become or stay available"),
+        AscentReason::Unhealthy => format!("the application in {former} did not become or stay available"),
         AscentReason::Removal => format!("{former} was removed from the fleet"),
         AscentReason::Handover => format!("{former} handed over leadership"),
         AscentReason::Found => "the payload was already running in this cluster".to_owned(),

@@ -99,7 +99,7 @@ pub(crate) fn resign(reason: ResignReason) -> &'static str {
         ResignReason::Superseded => "another member has replaced this one as the leader",
         ResignReason::Handover => "a higher-ranked member asked to take over",
         ResignReason::Switchover => "an administrator requested a switchover",
-        ResignReason::Unhealthy => "the payload did not become or stay available here",
+        ResignReason::Unhealthy => "the application did not become or stay available here",
         ResignReason::NotCandidate => {
             "this member is drained, has spec.candidate set to false, or has a failing health gate"
         }

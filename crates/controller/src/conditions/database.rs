@@ -1,8 +1,9 @@
 //! The DatabaseInSync condition: whether a failover now would keep every acknowledged commit.
 
-use flagship_k8s_api::internal::{DatabaseMemberStatus, DatabaseStatus};
+use flagship_database::internal::Cause;
+use flagship_k8s_api::internal::{CommitsStoppedStatus, DatabaseMemberStatus, DatabaseStatus};
 use flagship_k8s_api::{ConditionType, Durability, WarningStatus};
-use flagship_types::{DatabaseRole, Role};
+use flagship_types::{DatabaseRole, MoveObstacle, Role};
 
 use crate::api::lists::clauses;
 use crate::api::status_writer::Condition;
@@ -21,6 +22,11 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
     let in_sync = |role| with(role).filter(|member| member.in_sync);
     let streams = status.members.iter().any(|member| member.lag_bytes.is_some());
     let (reason, message) = match (in_sync(DatabaseRole::Primary), in_sync(DatabaseRole::Standby)) {
+        _ if let Some(stopped) = stopped(status) => ("CommitsStopped", format!("commits are stopped: {}{}", stopped.message, also(status))),
+        _ if let Some(DatabaseMemberStatus { name, .. }) = status.members.iter().find(|member| member.may_be_ahead) => ("StandbyAhead", format!(
+            "the copy of {name} may have acknowledged commits that the primary lost in a restart, and the primary has continued \
+             without it. If it does not follow again, save its data first. Then run flagship database rewind or rebuild with \
+             --discard-commits{}", also(status))),
         _ if !status.problems.is_empty() => ("DatabaseProblem", clauses(&status.problems, MAX_PROBLEMS)),
         _ if snapshot.config.in_sync.is_none() => ("DatabaseNotAdopted", format!(
             "{}. Exactly two members must set spec.database. The leader's copy must be the only primary, or both must be \
@@ -30,6 +36,8 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
              acknowledged commits: save them first. Discard them with flagship database \
              rewind, or copy the data again with flagship database rebuild")),
         (None, _) => ("NoPrimary", format!("no primary is known to be running: {}", roles(status))),
+        (_, standby) if let Some(obstacle) = status.members.iter().find_map(obstacle)
+            && (standby.is_some() || status.durability == Durability::Asynchronous) => ("MoveBlocked", obstacle),
         (_, Some(standby)) => {
             let message = format!("{} has every acknowledged commit", standby.name);
             return Some(Condition::new(which, true, "StandbyInSync", message));
@@ -45,6 +53,36 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
         }
     };
     Some(Condition::new(which, false, reason, message))
+}
+
+/// A promotion is part of every move, and has other reasons.
+fn stopped(status: &DatabaseStatus) -> Option<&CommitsStoppedStatus> {
+    status.commits_stopped.as_ref().filter(|stopped| stopped.reason != Cause::Promoting.as_str())
+}
+
+fn also(status: &DatabaseStatus) -> String {
+    match status.problems.is_empty() {
+        true => String::new(),
+        false => format!(". Also, {}", clauses(&status.problems, MAX_PROBLEMS)),
+    }
+}
+
+fn obstacle(member: &DatabaseMemberStatus) -> Option<String> {
+    let (name, word) = (&member.name, member.move_blocked.as_deref()?);
+    let cause = match MoveObstacle::ALL.iter().find(|obstacle| obstacle.as_str() == word)? {
+        MoveObstacle::ReplayPaused => format!(
+            "the standby in {name} has paused its replay, as it does if a parameter such as max_connections is lower than on \
+             the primary. See status.database.warnings of {name}"
+        ),
+        MoveObstacle::ParametersTooLow => format!(
+            "a parameter of the standby in {name} is lower than on the primary. status.database.warnings of {name} names it"
+        ),
+        MoveObstacle::ArchiveFailing => {
+            format!("the WAL archive in {name} is failing, and a demotion would wait for it")
+        }
+        _ => format!("the standby in {name} is far behind with its replay"),
+    };
+    Some(format!("planned moves are refused, because {cause}"))
 }
 
 /// For a member that is otherwise Ready.

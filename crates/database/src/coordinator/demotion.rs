@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flagship_types::{DatabaseDuty, DatabaseRole, DatabaseView, InSyncSet, Instant};
 
-use super::{Action, Coordinator, patch, peer_role, propose};
+use super::{Action, Coordinator, peer_role, propose};
 use crate::observation::{Observation, Probe, Settings};
 
 /// How long the operator may take to begin a demotion, and to finish it.
@@ -19,14 +19,19 @@ impl Coordinator {
     pub(super) fn track_demotion(&mut self, view: &DatabaseView, seen: &Observation, now: Instant) {
         self.timers.demoting.track(view.duty == DatabaseDuty::Demote && self.policy.may_demote, now);
         let set = view.in_sync.as_ref();
+        // A demotion needs a working primary, and waits for its archive. A standby that is in sync needs no token.
+        let skips_demotion = self.timers.demoting.exceeds(Duration::ZERO)
+            && seen.settings.primary
+            && (self.outage.hands_over || self.continuity.is_behind() || seen.archive_failing);
         self.is_halting = match view.duty {
             DatabaseDuty::Lead { .. } => false,
             DatabaseDuty::Halt => true,
             _ => {
-                self.is_halting
-                    || (self.has_demotion_failed(seen) && set.is_some_and(|set| set.standby.is_some()))
+                let must_halt = skips_demotion || self.has_demotion_failed(seen);
+                self.is_halting || (must_halt && set.is_some_and(|set| set.standby.is_some()))
             }
         };
+        self.has_halt_failed &= !matches!(view.duty, DatabaseDuty::Lead { .. });
         self.timers.halting.track(self.is_halting, now);
         let is_undemoted = !seen.settings.primary && seen.probe == Probe::Stopped { primary: true };
         self.timers.undemoted.track(is_undemoted && seen.settings.halt && !seen.changing, now);
@@ -82,7 +87,7 @@ impl Coordinator {
 
     pub(super) fn demote(&self, set: &InSyncSet, seen: &Observation) -> Option<Action> {
         if self.is_halting {
-            return halt(seen);
+            return self.halt(seen);
         }
         if !self.policy.may_demote || self.has_demotion_failed(seen) {
             return None;
@@ -97,22 +102,32 @@ impl Coordinator {
     /// A primary is demoted only once the set names another.
     pub(super) fn follow(&mut self, view: &DatabaseView, seen: &Observation) -> Option<Action> {
         if let Some(set) = view.in_sync.as_ref().filter(|set| set.primary.member == self.me) {
-            return halt(seen)
+            return self
+                .halt(seen)
                 .filter(|_| self.is_halting || seen.settings.may_be_replaced(set.standby.is_some()));
         }
         // A new pod demotes itself before the database starts. A running primary would first write a checkpoint, and diverge.
-        if seen.settings.primary || seen.takes_writes() || self.timers.undemoted.fires(RESTART_AGAIN) {
+        if seen.settings.primary
+            || seen.takes_writes()
+            || self.has_halt_failed
+            || self.timers.undemoted.fires(RESTART_AGAIN)
+        {
             let wait = seen.settings.wait || self.following().wait;
             return Some(Action::Halt(Settings { halt: true, wait, ..Settings::default() }));
         }
+        if let Some(action) = self.next_rewind_step(view, seen) {
+            return Some(action);
+        }
         let is_demoted =
             matches!(seen.probe, Probe::Stopped { primary: false } | Probe::Standby { .. } | Probe::Empty);
-        patch(seen, self.following()).filter(|_| !seen.changing && (is_demoted || !seen.settings.halt))
+        let may_start = (is_demoted || !seen.settings.halt) && !self.is_halted_for_rewind(view, seen);
+        self.patch(view, seen, self.following()).filter(|_| !seen.changing && may_start)
     }
-}
 
-/// Keeps the role and the wait.
-pub(super) fn halt(seen: &Observation) -> Option<Action> {
-    let may_run = seen.takes_writes() || (seen.settings.primary && !seen.settings.halt);
-    may_run.then_some(Action::Halt(Settings { halt: true, ..seen.settings }))
+    /// Keeps the role and the wait.
+    pub(super) fn halt(&self, seen: &Observation) -> Option<Action> {
+        let may_run =
+            seen.takes_writes() || (seen.settings.primary && (!seen.settings.halt || self.has_halt_failed));
+        may_run.then_some(Action::Halt(Settings { halt: true, ..seen.settings }))
+    }
 }

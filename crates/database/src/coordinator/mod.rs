@@ -1,9 +1,14 @@
-//! The next change to a member's copy or to the in-sync set. It stores nothing: a restart only repeats its timeouts.
+//! The next change to a member's copy or to the in-sync set. A restart repeats its timeouts, and loses nothing of its [`Record`].
 
 mod admission;
+mod backlog;
+pub(crate) mod continuity;
 mod demotion;
+mod obstacle;
+pub(crate) mod outage;
 mod promotion;
 mod replication;
+mod rewind;
 mod timer;
 
 use std::time::Duration;
@@ -14,9 +19,16 @@ use flagship_types::{
 };
 
 use self::admission::Admission;
+use self::backlog::Backlog;
+use self::continuity::Continuity;
+use self::outage::Outage;
+use self::promotion::{Replaced, Settling};
+use self::replication::HoldDown;
+use self::rewind::Rewind;
 use self::timer::Timer;
 use crate::observation::{Observation, Probe, Replication, Settings};
 use crate::planted::PlantedBug;
+use crate::record::Record;
 
 /// After a planned move, the old primary is past the recorded position too, until it has connected.
 const DIVERGED_AFTER: Duration = Duration::from_secs(20);
@@ -33,19 +45,22 @@ pub struct Policy {
     pub may_promote: bool,
     /// The payload has stopped.
     pub may_demote: bool,
-    /// How long the leader's copy may be down before the lead moves; `None`: for ever.
+    /// How long the leader's copy may be unable to commit before the lead moves; `None`: without limit.
     pub down_timeout: Option<Duration>,
+    /// A former primary may be rewound without a command.
+    pub auto_rewind: bool,
     /// Seconds of Unix time. It is only shown to people.
     pub wall: u64,
 }
 
-/// What the caller of a [`Coordinator`] has to do. It need not report the outcome.
+/// What the caller of a [`Coordinator`] has to do. Where a variant says so, it passes the outcome to [`Coordinator::finished`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
-    /// Write these settings and increment the counter, under a permit and only if the counter is still the observed one.
+    /// Write these settings with [`Coordinator::record`], and increment the counter, under a permit and only if the counter
+    /// is still the observed one.
     Patch(Settings),
-    /// Delete the database's pods and patch. Neither depends on the other.
+    /// Delete the database's pods and patch. Neither depends on the other. Report the outcome.
     Halt(Settings),
     /// Have the operator create a new database.
     Found,
@@ -53,8 +68,12 @@ pub enum Action {
     FinishFounding,
     /// Propose this set, or its removal, with the version of the view.
     Propose(Option<InSyncSet>),
-    /// Move the lead, because this copy cannot serve.
+    /// Move the lead. No longer returned: the election acts on [`DatabaseReport::hands_over`].
     HandOver,
+    /// Run the preset's check before a rewind, and report the outcome.
+    CheckRewind,
+    /// Run the preset's rewind command, and report the outcome.
+    Rewind,
 }
 
 /// One member's side of the database.
@@ -69,8 +88,20 @@ pub struct Coordinator {
     admission: Option<Admission>,
     /// A halt has begun, and is repeated until it holds.
     is_halting: bool,
+    /// The last halt may have left a pod.
+    has_halt_failed: bool,
     /// The object's counter when the release began.
     writes_at_release: Option<u64>,
+    /// What the standby, a local replica, and this copy's replay have yet to reach.
+    standby_backlog: Backlog,
+    replica_backlog: Backlog,
+    replay_backlog: Backlog,
+    hold_down: HoldDown,
+    continuity: Continuity,
+    outage: Outage,
+    replaced: Replaced,
+    settling: Settling,
+    rewind: Rewind,
     timers: Timers,
     bug: Option<PlantedBug>,
 }
@@ -82,7 +113,6 @@ struct Timers {
     restart_pending: Timer,
     unpromoted: Timer,
     token: Timer,
-    down: Timer,
     demoting: Timer,
     halting: Timer,
     undemoted: Timer,
@@ -100,7 +130,17 @@ impl Coordinator {
             position: None,
             admission: None,
             is_halting: false,
+            has_halt_failed: false,
             writes_at_release: None,
+            standby_backlog: Backlog::default(),
+            replica_backlog: Backlog::default(),
+            replay_backlog: Backlog::default(),
+            hold_down: HoldDown::default(),
+            continuity: Continuity::default(),
+            outage: Outage::default(),
+            replaced: Replaced::default(),
+            settling: Settling::default(),
+            rewind: Rewind::default(),
             timers,
             bug: None,
         }
@@ -123,8 +163,13 @@ impl Coordinator {
         self.policy = policy;
         self.writes_at_release.take_if(|_| !policy.release);
         self.track_replication(view, seen, now);
+        self.track_continuity(view, seen, now);
+        self.track_hold_down(view, seen, now);
         self.track_promotion(view, seen, now);
+        self.track_outage(view, seen, now);
         self.track_demotion(view, seen, now);
+        self.track_replay(seen, now);
+        self.track_rewind(seen, now);
         // Any step that does not continue an admission ends it.
         let admission = self.admission.take();
         let action = match (view.duty, &view.in_sync) {
@@ -137,14 +182,48 @@ impl Coordinator {
             (DatabaseDuty::Follow, _) => self.follow(view, seen),
             (DatabaseDuty::Demote, _) if self.is_move_abandoned(view, seen) => None,
             (DatabaseDuty::Demote, Some(set)) => self.demote(set, seen),
-            (DatabaseDuty::Halt, Some(_)) => demotion::halt(seen),
+            (DatabaseDuty::Halt, Some(_)) => self.halt(seen),
             _ => None,
         };
         self.previous = seen.replication();
         if self.bug == Some(PlantedBug::OldPrimaryStopsWaiting) && matches!(action, Some(Action::Halt(_))) {
-            return patch(seen, Settings { wait: false, ..seen.settings });
+            return self.patch(view, seen, Settings { wait: false, ..seen.settings });
         }
-        if self.should_hand_over(view) { Some(Action::HandOver) } else { action }
+        action
+    }
+
+    /// The outcome of an action that asks for it.
+    pub fn finished(&mut self, action: &Action, succeeded: bool) {
+        match action {
+            Action::Halt(_) => self.has_halt_failed = !succeeded,
+            Action::CheckRewind | Action::Rewind => self.rewind.finish(succeeded),
+            _ => {}
+        }
+    }
+
+    /// What to store together with these settings.
+    pub fn record(&self, view: &DatabaseView, seen: &Observation, settings: Settings) -> Record {
+        let behind = self.continuity.is_behind();
+        if settings.primary {
+            let is_alone = view.in_sync.as_ref().is_some_and(|set| set.standby.is_none());
+            let uncompared =
+                self.continuity.uncompared().filter(|_| is_alone).map(|end| (end.timeline, end.offset));
+            return Record {
+                behind,
+                uncompared,
+                replaced: self.replaced.id(view, seen),
+                ..Record::default()
+            };
+        }
+        let rewindable = match seen.settings.primary {
+            true => seen.settings.wait && !behind,
+            false => seen.record.rewindable && !self.rewind.is_done(),
+        };
+        Record {
+            rewindable,
+            rewinding: rewindable && settings.halt && self.halts_for_rewind(seen),
+            ..Record::default()
+        }
     }
 
     /// What to tell the election.
@@ -152,6 +231,10 @@ impl Coordinator {
         let role = match seen.probe {
             _ if view.in_sync.as_ref().is_some_and(|set| is_unrelated(set, seen)) => DatabaseRole::Unrelated,
             Probe::Empty => DatabaseRole::Empty,
+            // `force-lead` refuses this role.
+            _ if self.rewind.is_incomplete() => DatabaseRole::Unknown,
+            // A restart.
+            Probe::Stopped { .. } if !seen.fenced && !seen.settings.halt => DatabaseRole::Unknown,
             Probe::Stopped { .. } => DatabaseRole::Halted,
             Probe::Primary(_) if seen.settings.primary || seen.writes == 0 => DatabaseRole::Primary,
             Probe::Standby { .. } if self.timers.diverged.exceeds(DIVERGED_AFTER) => DatabaseRole::Diverged,
@@ -165,12 +248,19 @@ impl Coordinator {
             }
             _ => false,
         };
-        DatabaseReport::new(
-            seen.id,
-            seen.instance,
-            role,
-            can_move && seen.fit && seen.writable && !seen.changing,
-        )
+        let may_change = seen.writable && !seen.changing;
+        let mut report =
+            DatabaseReport::new(seen.id, seen.instance, role, can_move && seen.fit && may_change);
+        report.promotable = role == DatabaseRole::Standby && may_change;
+        report.disconnected_at = seen.log.filter(|_| seen.disconnected && role != DatabaseRole::Unrelated);
+        report.obstacle = self.obstacle(role, view, seen);
+        report.hands_over = self.outage.hands_over;
+        report.behind =
+            self.continuity.is_behind() && view.in_sync.as_ref().is_some_and(|set| set.standby.is_some());
+        if role == DatabaseRole::Primary {
+            (report.limits, report.replaced) = (seen.limits, seen.record.replaced);
+        }
+        report
     }
 
     /// Whether the payload may start.
@@ -215,6 +305,12 @@ impl Coordinator {
         Settings { wait, ..Settings::default() }
     }
 
+    /// Writes `wanted`, unless the object has it, with the current record.
+    fn patch(&self, view: &DatabaseView, seen: &Observation, wanted: Settings) -> Option<Action> {
+        let is_stored = seen.settings == wanted && seen.record == self.record(view, seen, wanted);
+        (!is_stored || seen.outdated).then_some(Action::Patch(wanted))
+    }
+
     fn copy(&self, id: u64) -> DatabaseCopy {
         DatabaseCopy { member: self.me.clone(), id }
     }
@@ -236,8 +332,12 @@ fn is_committed(view: &DatabaseView) -> bool {
     view.duty == DatabaseDuty::Lead { is_committed: true }
 }
 
+fn peer_report(view: &DatabaseView) -> Option<DatabaseReport> {
+    view.peer.as_ref().map(|(_, report)| *report)
+}
+
 fn peer_role(view: &DatabaseView) -> Option<DatabaseRole> {
-    view.peer.as_ref().map(|(_, report)| report.role)
+    peer_report(view).map(|report| report.role)
 }
 
 /// Proposes `set` with a change, unless that changes nothing.
@@ -245,9 +345,4 @@ fn propose(set: &InSyncSet, change: impl FnOnce(&mut InSyncSet)) -> Option<Actio
     let mut next = set.clone();
     change(&mut next);
     (next != *set).then_some(Action::Propose(Some(next)))
-}
-
-/// Writes `wanted`, unless the object has it.
-fn patch(seen: &Observation, wanted: Settings) -> Option<Action> {
-    (seen.settings != wanted || seen.outdated).then_some(Action::Patch(wanted))
 }

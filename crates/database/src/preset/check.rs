@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// A JSON Pointer (RFC 6901).
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Pointer(String);
 
@@ -44,10 +44,10 @@ impl Pointer {
     }
 }
 
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(untagged, deny_unknown_fields, rename_all_fields = "camelCase")]
 #[serde(
-    expecting = "a check must have all, any or not, or a path (a JSON Pointer) with one of oneOf, contains and atLeast"
+    expecting = "a check must have all, any or not, or a path (a JSON Pointer) with one of oneOf, contains, atLeast and minVersion"
 )]
 pub(super) enum Check {
     All { all: Vec<Check> },
@@ -56,6 +56,7 @@ pub(super) enum Check {
     OneOf { path: Pointer, one_of: Vec<Value> },
     Contains { path: Pointer, contains: Value },
     AtLeast { path: Pointer, at_least: i64 },
+    MinVersion { path: Pointer, min_version: String },
 }
 
 impl Check {
@@ -67,13 +68,22 @@ impl Check {
             Self::OneOf { path, one_of } => one_of.contains(path.get(document)),
             Self::Contains { path, contains: part } => contains(path.get(document), part),
             Self::AtLeast { path, at_least } => path.get(document).as_i64() >= Some(*at_least),
+            Self::MinVersion { path, min_version } => {
+                path.text(document).map(version) >= Some(version(min_version))
+            }
         }
     }
+}
+
+/// The numbers of a version such as `v1.30.2-rc1`, without its suffix.
+fn version(text: &str) -> Vec<u64> {
+    text.trim_start_matches('v').split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect()
 }
 
 /// Whether `whole` has every field and list item of `part`.
 fn contains(whole: &Value, part: &Value) -> bool {
     match (whole, part) {
+        (_, Value::Object(fields)) if fields.is_empty() => whole.is_object(),
         (_, Value::Object(fields)) => fields.iter().all(|(key, value)| contains(&whole[key], value)),
         (Value::Array(all), Value::Array(items)) => {
             items.iter().all(|item| all.iter().any(|one| contains(one, item)))

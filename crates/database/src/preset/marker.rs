@@ -4,8 +4,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+use crate::record::Record;
+
 /// Annotation on a database object that Flagship manages. Every role patch changes it.
 pub const ROLE_ANNOTATION: &str = "kube-vip.io/database";
+/// A person confirms with it what a rebuild requires. The new object does not inherit it.
+pub(super) const CONFIRMED_ANNOTATION: &str = "kube-vip.io/rebuild-confirmed";
 /// Holds the part of the spec that founding has replaced.
 pub(super) const FOUNDING_ANNOTATION: &str = "kube-vip.io/founding";
 
@@ -22,6 +26,9 @@ pub(super) struct Marker {
     pub promoted: Option<u64>,
     /// A hash of the token that the object had before the last demotion.
     pub old_token: Option<u64>,
+    /// With a hash of the object's UID, because a restore from a backup copies annotations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub record: Option<(u64, Record)>,
 }
 
 impl Marker {
@@ -29,6 +36,11 @@ impl Marker {
         annotation(object, ROLE_ANNOTATION)
             .and_then(|text| serde_json::from_str(text).ok())
             .unwrap_or_default()
+    }
+
+    pub(super) fn record(&self, object: &Value) -> Record {
+        let own = self.record.filter(|(id, _)| *id == hash(&object["metadata"]["uid"]));
+        own.map(|(_, record)| record).unwrap_or_default()
     }
 }
 

@@ -3,14 +3,28 @@
 use serde_json::{Map, Value, json};
 
 use super::check::combine;
-use super::marker::{FOUNDING_ANNOTATION, Marker, ROLE_ANNOTATION, annotation, hash};
+use super::marker::{CONFIRMED_ANNOTATION, FOUNDING_ANNOTATION, Marker, ROLE_ANNOTATION, annotation, hash};
 use super::schema::Layout;
 use super::{Site, selector};
 use crate::observation::Settings;
+use crate::record::Record;
 
 impl Site {
-    /// Everything that Flagship owns of the object, for a server-side apply: what it leaves out is removed.
+    /// [`Self::role_patch_with`] the record that the object has, unless its role changes.
     pub fn role_patch(&self, object: &Value, settings: Settings, token: Option<&str>) -> Value {
+        let keeps_role = self.schema.role.primary.holds(object) == settings.primary;
+        let record = if keeps_role { Marker::of(object).record(object) } else { Record::default() };
+        self.role_patch_with(object, settings, token, record)
+    }
+
+    /// Everything that Flagship owns of the object, for a server-side apply: what it leaves out is removed.
+    pub fn role_patch_with(
+        &self,
+        object: &Value,
+        settings: Settings,
+        token: Option<&str>,
+        record: Record,
+    ) -> Value {
         let (old, paths) = (Marker::of(object), self.schema.token.as_ref());
         let marker = Marker {
             fleet: self.names.fleet.clone(),
@@ -24,6 +38,7 @@ impl Site {
                 (true, false) => paths.map(|token| hash(token.from.get(object))),
                 (false, false) => old.old_token,
             },
+            record: (record != Record::default()).then(|| (hash(&object["metadata"]["uid"]), record)),
         };
         let mut patch = self.fields(object, settings);
         if let Some(paths) = paths.filter(|_| settings.token)
@@ -78,8 +93,7 @@ impl Site {
             .map(|one| &one.field)
             .into_iter()
             .chain(schema.token.as_ref().map(|token| &token.to));
-        let mut unwanted =
-            json!({"metadata": {"annotations": {ROLE_ANNOTATION: null, FOUNDING_ANNOTATION: null}}});
+        let mut unwanted = json!({"metadata": {"annotations": {ROLE_ANNOTATION: null, FOUNDING_ANNOTATION: null, CONFIRMED_ANNOTATION: null}}});
         owned.for_each(|path| combine(&mut unwanted, path.wrap(Value::Null)));
         combine(&mut unwanted, schema.role.halt.clone());
         remove(&mut object, &unwanted);

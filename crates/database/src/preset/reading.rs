@@ -1,12 +1,12 @@
 //! From the database object and the probe's answer to an observation, and to what is wrong with the object.
 
-use flagship_types::{Durability, InSyncSet};
+use flagship_types::{Durability, InSyncSet, LogPosition};
 use serde_json::{Value, json};
 
 use super::Site;
-use super::check::{Pointer, is_applied};
+use super::check::{Check, Pointer, is_applied};
 use super::marker::{FOUNDING_ANNOTATION, Marker, ROLE_ANNOTATION, annotation, hash};
-use super::schema::{Layout, Requirement, Synchronous, is_name};
+use super::schema::{Layout, Limit, Requirement, Synchronous, is_name};
 use crate::observation::{Observation, Probe, Replication, Settings};
 
 /// Field managers that write once, and do not set a field back.
@@ -38,6 +38,29 @@ impl Site {
     /// What the user has to change in the object.
     pub fn problems(&self, object: &Value) -> Vec<String> {
         self.adoption_problems(object).into_iter().chain(self.role_conflict(object)).collect()
+    }
+
+    /// What the user should change, although nothing is refused. `answer` is the probe's.
+    pub fn warnings(&self, object: &Value, answer: Option<&Value>) -> Vec<String> {
+        let mut all = self.recommended(object);
+        all.extend(answer.into_iter().flat_map(|answer| self.unmet(&self.schema.probe.recommend, answer)));
+        if self.schema.status.archive_failing.as_ref().is_some_and(|check| check.holds(object)) {
+            all.push(
+                "its WAL archive is failing, so the log will fill the volume: see the object's conditions"
+                    .into(),
+            );
+        }
+        all
+    }
+
+    /// The path of one of the preset's `limits`, for people.
+    pub fn limit_name(&self, index: usize) -> Option<String> {
+        self.schema.limits.get(index).map(|limit| limit.path.keys().join("."))
+    }
+
+    /// The warnings that also block an adoption. An upgrade must not take the failover from a database that has one.
+    pub fn recommended(&self, object: &Value) -> Vec<String> {
+        self.waiting().map(|one| self.unmet(&one.recommend, object)).unwrap_or_default()
     }
 
     fn role_conflict(&self, object: &Value) -> Option<String> {
@@ -103,7 +126,7 @@ impl Site {
         let token =
             schema.token.as_ref().map(|token| &token.from).filter(is_new).and_then(|from| from.text(object));
         let adoptable = self.names.peer.is_some() && self.adoption_problems(object).is_empty();
-        Observation {
+        let mut seen = Observation {
             id: hash(uid),
             instance: hash(&json!([uid, self.local_instance(object)])),
             identity: identity.map_or(0, hash),
@@ -119,12 +142,6 @@ impl Site {
             fit: adoptable && self.role_conflict(object).is_none(),
             adoptable,
             writable: false,
-            restart_pending: schema
-                .probe
-                .restart_pending
-                .as_ref()
-                .zip(answer)
-                .is_some_and(|(check, answer)| check.holds(answer)),
             probe: match answer {
                 Some(answer) => self.probe(object, answer).unwrap_or(Probe::Unreadable),
                 None if awaits_copy && identity.is_none() && !schema.status.has_data.holds(object) => {
@@ -133,7 +150,54 @@ impl Site {
                 None if schema.status.running.holds(object) => Probe::Unknown,
                 None => Probe::Down,
             },
+            local_instance: self.current_instance(object),
+            unready: holds(schema.status.unready.as_ref(), object),
+            fenced: is_applied(object, &schema.role.halt),
+            archive_failing: holds(schema.status.archive_failing.as_ref(), object),
+            record: marker.record(object),
+            lacks_recommended: !self.recommended(object).is_empty(),
+            detects_disconnect: schema.probe.disconnected.is_some(),
+            ..Observation::default()
+        };
+        seen.limits
+            .iter_mut()
+            .zip(&schema.limits)
+            .for_each(|(value, limit)| *value = limit_value(limit, object));
+        if let Some(answer) = answer {
+            self.add_details(&mut seen, object, answer);
         }
+        seen
+    }
+
+    /// What the probe's answer says besides the role.
+    fn add_details(&self, seen: &mut Observation, object: &Value, answer: &Value) {
+        let probe = &self.schema.probe;
+        let field = |path: &Option<Pointer>| path.as_ref().map_or(&Value::Null, |path| path.get(answer));
+        seen.restart_pending = holds(probe.restart_pending.as_ref(), answer);
+        seen.session = Some(field(&probe.session)).filter(|value| !value.is_null()).map_or(0, hash);
+        let offset = match seen.probe {
+            Probe::Standby { position: received } => {
+                seen.replayed = position(field(&probe.replayed));
+                seen.replay_paused = holds(probe.replay_paused.as_ref(), answer);
+                seen.disconnected = holds(probe.disconnected.as_ref(), answer);
+                Some(received)
+            }
+            Probe::Primary(_) => {
+                seen.replica_flushed = self.replica_flushed(object, answer);
+                position(probe.written.get(answer))
+            }
+            _ => None,
+        };
+        let timeline = probe.timeline.iter().find_map(|path| timeline(path.get(answer))).unwrap_or_default();
+        seen.log = offset.map(|offset| LogPosition::new(timeline, offset));
+    }
+
+    fn replica_flushed(&self, object: &Value, answer: &Value) -> Option<u64> {
+        let (probe, name) = (&self.schema.probe, Marker::of(object).layout?);
+        self.waiting()?.layouts.iter().find(|layout| layout.name == name && layout.local_replica)?;
+        let rows = probe.streams.get(answer).as_array().into_iter().flatten();
+        let local = rows.filter(|row| !probe.peer.holds(row) && probe.synchronous.holds(row));
+        Some(local.filter_map(|row| position(probe.flushed.get(row))).min().unwrap_or_default())
     }
 
     /// What the object says.
@@ -172,9 +236,11 @@ impl Site {
 
     pub(super) fn local_instance(&self, object: &Value) -> u64 {
         let promoted = Marker::of(object).promoted.filter(|_| self.schema.role.primary.holds(object));
-        promoted.unwrap_or_else(|| {
-            hash(&self.schema.status.instance.iter().map(|path| path.get(object).clone()).collect())
-        })
+        promoted.unwrap_or_else(|| self.current_instance(object))
+    }
+
+    fn current_instance(&self, object: &Value) -> u64 {
+        hash(&self.schema.status.instance.iter().map(|path| path.get(object).clone()).collect())
     }
 
     pub(super) fn waiting(&self) -> Option<&Synchronous> {
@@ -188,6 +254,23 @@ impl Site {
             layout.when.holds(object) && (may_enter || current.as_ref() == Some(&layout.name))
         })
     }
+}
+
+fn holds(check: Option<&Check>, document: &Value) -> bool {
+    check.is_some_and(|check| check.holds(document))
+}
+
+fn limit_value(limit: &Limit, object: &Value) -> u32 {
+    let number = match limit.path.get(object) {
+        Value::String(text) => text.trim().parse().ok(),
+        value => value.as_u64().and_then(|number| number.try_into().ok()),
+    };
+    number.unwrap_or(limit.default)
+}
+
+/// A number, or the name of a PostgreSQL WAL file.
+fn timeline(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| u64::from_str_radix(value.as_str()?.get(..8)?, 16).ok())
 }
 
 /// A number, or a PostgreSQL LSN.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flagship_types::DatabaseReport;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -24,6 +25,8 @@ pub(super) struct Schema {
     pub probe: Probing,
     pub rebuild: Option<Vec<Requirement>>,
     pub rewind: Option<Rewind>,
+    #[serde(default)]
+    pub limits: Vec<Limit>,
 }
 
 /// The API type of the database object.
@@ -41,13 +44,35 @@ pub struct ObjectType {
 
 /// The command that rewinds a halted copy, in the pod that is probed.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Rewind {
     /// Where it runs.
     pub container: String,
     /// The program and its arguments.
     pub command: Vec<String>,
+    /// A command that changes nothing, and fails if the copy could not follow after a rewind.
+    check: Option<Vec<String>>,
+    /// The objects for which that is not needed.
+    check_unless: Option<Check>,
+}
+
+impl Rewind {
+    /// The exit code with which the check says that only a rebuild can help.
+    pub const LOG_GONE: i32 = 3;
+
+    /// The command to run before this object's copy is halted.
+    pub fn check(&self, object: &Value) -> Option<&[String]> {
+        self.check.as_deref().filter(|_| self.check_unless.as_ref().is_none_or(|check| !check.holds(object)))
+    }
+}
+
+/// A setting that a standby needs at least as high as the primary.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Limit {
+    pub path: Pointer,
+    pub default: u32,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -82,6 +107,8 @@ pub(super) struct Status {
     pub running: Check,
     pub identity: Pointer,
     pub instance: Vec<Pointer>,
+    pub unready: Option<Check>,
+    pub archive_failing: Option<Check>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -91,6 +118,8 @@ pub(super) struct Synchronous {
     #[serde(default)]
     pub require: Vec<Requirement>,
     pub supported: Option<Requirement>,
+    #[serde(default)]
+    pub recommend: Vec<Requirement>,
     pub layouts: Vec<Layout>,
 }
 
@@ -102,6 +131,8 @@ pub(super) struct Layout {
     pub enter_when: Option<Check>,
     pub wait: Value,
     pub alone: Option<Value>,
+    #[serde(default)]
+    pub local_replica: bool,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -130,6 +161,14 @@ pub(super) struct Probing {
     pub peer: Check,
     pub synchronous: Check,
     pub flushed: Pointer,
+    #[serde(default)]
+    pub timeline: Vec<Pointer>,
+    pub session: Option<Pointer>,
+    pub replayed: Option<Pointer>,
+    pub replay_paused: Option<Check>,
+    pub disconnected: Option<Check>,
+    #[serde(default)]
+    pub recommend: Vec<Requirement>,
 }
 
 /// Whether the text is safe as one segment of a URL's path, or in a label selector.
@@ -201,7 +240,14 @@ impl Schema {
                 probe.path.strip_prefix('/').is_some_and(|path| path.split('/').all(is_name)),
                 "probe.path must be a plain path such as /status",
             ),
-            (self.rewind.iter().all(|rewind| !rewind.command.is_empty()), "rewind.command must not be empty"),
+            (
+                self.rewind
+                    .iter()
+                    .flat_map(|one| one.check.iter().chain([&one.command]))
+                    .all(|words| !words.is_empty()),
+                "rewind.command and rewind.check must not be empty",
+            ),
+            (self.limits.len() <= DatabaseReport::MAX_LIMITS, "limits must have at most 8 entries"),
         ];
         rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, message)| Err(message))
     }

@@ -250,6 +250,7 @@ impl Election {
     /// Whether this member leads, but only `force-lead` lets it use its copy.
     pub(crate) fn is_promotion_blocked(&self) -> bool {
         let awaits_log = self.in_sync().is_some_and(|set| set.successor.as_ref() == Some(&set.primary));
-        matches!(self.database_duty(), DatabaseDuty::Lead { .. }) && (awaits_log || !self.is_in_sync())
+        matches!(self.database_duty(), DatabaseDuty::Lead { .. })
+            && (awaits_log || !self.is_in_sync() || self.database.is_some_and(|own| own.behind))
     }
 }

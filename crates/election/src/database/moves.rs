@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use flagship_types::{DatabaseCopy, DatabaseReport, DatabaseRole, MemberName};
+use flagship_types::{DatabaseCopy, DatabaseReport, DatabaseRole, MemberName, Metadata, MoveObstacle};
 
 use crate::election::Election;
 use crate::io::{ResignReason, Unfit};
+use crate::planted::PlantedBug;
 use crate::state::peer::Peer;
 use crate::state::stage::Stage;
 
@@ -13,21 +14,59 @@ use crate::state::stage::Stage;
 const SUCCESSOR_PATIENCE: Duration = Duration::from_secs(15);
 
 impl Election {
+    /// As a leader: hands over while its copy asks for that (E162).
+    pub(crate) fn step_database_failure(&mut self) {
+        let told = self.database_stays.take();
+        let Stage::Leader(lead) = &self.stage else { return };
+        let is_dropped = self.health.payload_ready && self.has(PlantedBug::ReadyPayloadKeepsFailedDatabase);
+        if self.has_database_failed() && self.is_unhindered(lead) && !is_dropped {
+            self.database_stays = self.switch_over_to_best(ResignReason::Unhealthy, told.as_ref());
+        }
+    }
+
+    fn has_database_failed(&self) -> bool {
+        self.database.is_some_and(|own| own.hands_over)
+    }
+
+    /// Whether that peer is fit to take the lead. Like an election, a failed database cannot wait for a better member.
+    pub(crate) fn is_fit_successor(&self, peer: &Peer, reason: ResignReason) -> bool {
+        let can_run =
+            |metadata: &Metadata| metadata.candidate && metadata.health.api && metadata.health.payload_valid;
+        peer.can_succeed(reason)
+            || (self.has_database_failed() && peer.is_linked() && peer.metadata().is_some_and(can_run))
+    }
+
     /// Why the database cannot move to that peer.
     pub(crate) fn database_refuses(&self, peer: &Peer, reason: ResignReason) -> Option<Unfit> {
+        // A working primary is not given up for a move that would not be clean.
+        let works = self
+            .database
+            .is_some_and(|own| own.role == DatabaseRole::Primary && !own.hands_over && !own.behind);
+        if works && self.is_obstructed(peer, reason) {
+            return Some(Unfit::DatabaseNotReady);
+        }
         if self.are_both_ready(peer) {
             return None;
         }
         if !self.is_peer_in_sync(peer) {
             return Some(Unfit::NotInSync);
         }
-        // A working primary is not given up for a move that would not be clean.
-        let works = self.database.is_some_and(|own| own.role == DatabaseRole::Primary);
         let is_refused = match self.in_sync()? {
             set if set.primary.member != self.me => false,
-            _ => !report_of(peer)?.ready || (works && reason != ResignReason::Unhealthy),
+            _ if works => reason != ResignReason::Unhealthy || !report_of(peer)?.ready,
+            _ => report_of(peer).is_some_and(|other| !other.ready && !other.promotable),
         };
         is_refused.then_some(Unfit::DatabaseNotReady)
+    }
+
+    /// E165. A failed payload waits only for an obstacle at which the move would fail.
+    fn is_obstructed(&self, peer: &Peer, reason: ResignReason) -> bool {
+        let Some(set) = self.in_sync() else { return false };
+        [self.database, report_of(peer)].into_iter().filter_map(|report| report?.obstacle).any(|obstacle| {
+            reason != ResignReason::Unhealthy
+                || obstacle == MoveObstacle::ReplayPaused
+                || (obstacle == MoveObstacle::ArchiveFailing && set.standby.is_none())
+        })
     }
 
     /// Whether a planned move between this member and that peer would be clean, also without synchronous replication.
@@ -51,7 +90,8 @@ impl Election {
         else {
             return named;
         };
-        let can_succeed = |p: &&Peer| p.can_succeed(reason) && self.database_refuses(p, reason).is_none();
+        let can_succeed =
+            |p: &&Peer| self.is_fit_successor(p, reason) && self.database_refuses(p, reason).is_none();
         let peer = self
             .peers
             .values()

@@ -65,6 +65,7 @@ impl Election {
         }
         self.announce(lead.term);
         self.step_readiness(&lead);
+        self.step_database_failure();
         self.step_no_candidate();
     }
 

@@ -70,7 +70,7 @@ impl Election {
         }
         let successor = stopping.successor.as_ref().and_then(|successor| self.peers.get(successor));
         let until = stopping.since + STOP_PATIENCE;
-        if !successor.is_some_and(|p| p.can_succeed(stopping.reason)) {
+        if !successor.is_some_and(|p| self.is_fit_successor(p, stopping.reason)) {
             self.call_off(CalledOff::SuccessorUnfit);
         } else if !stopping.directed && self.now >= until {
             self.call_off(CalledOff::NotStored);

@@ -781,15 +781,21 @@ pub struct DatabaseReport {
     /// Why the database should not move away from a working primary.
     #[prost(enumeration = "MoveObstacle", tag = "6")]
     pub obstacle: i32,
-    /// Why the leader's copy gives up the lead.
-    #[prost(enumeration = "DatabaseFailure", tag = "7")]
-    pub failure: i32,
+    /// The leader's copy cannot commit, and asks for a failover.
+    #[prost(bool, tag = "7")]
+    pub hands_over: bool,
     /// The settings that a standby needs at least as high as the primary, in the preset's order; at most 8.
     #[prost(uint32, repeated, tag = "8")]
     pub limits: ::prost::alloc::vec::Vec<u32>,
     /// The id of the primary that this copy replaced while it was in sync.
     #[prost(fixed64, tag = "9")]
     pub replaced: u64,
+    /// A standby whose promotion could begin now.
+    #[prost(bool, tag = "10")]
+    pub promotable: bool,
+    /// A primary that may lack acknowledged commits that the standby has.
+    #[prost(bool, tag = "11")]
+    pub behind: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogPosition {
@@ -896,35 +902,6 @@ impl MoveObstacle {
             "MOVE_OBSTACLE_REPLAY_BEHIND" => Some(Self::ReplayBehind),
             "MOVE_OBSTACLE_PARAMETERS_TOO_LOW" => Some(Self::ParametersTooLow),
             "MOVE_OBSTACLE_ARCHIVE_FAILING" => Some(Self::ArchiveFailing),
-            _ => None,
-        }
-    }
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum DatabaseFailure {
-    Unspecified = 0,
-    Unavailable = 1,
-    Behind = 2,
-}
-impl DatabaseFailure {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "DATABASE_FAILURE_UNSPECIFIED",
-            Self::Unavailable => "DATABASE_FAILURE_UNAVAILABLE",
-            Self::Behind => "DATABASE_FAILURE_BEHIND",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "DATABASE_FAILURE_UNSPECIFIED" => Some(Self::Unspecified),
-            "DATABASE_FAILURE_UNAVAILABLE" => Some(Self::Unavailable),
-            "DATABASE_FAILURE_BEHIND" => Some(Self::Behind),
             _ => None,
         }
     }

@@ -61,7 +61,7 @@ fn a_payload_that_never_gets_ready_moves_to_the_healthy_standby() {
         sheffield.wait_gone(MINUTE).await?;
         world.no_overlap(took)?;
         // It says why, and its rank does not fetch the lead back.
-        world.event(sheffield, "to newyork because the payload did not become or stay available").await?;
+        world.event(sheffield, "to newyork because the application did not become or stay available").await?;
         world.condition("sheffield", "Ready", "False", "FailedAsLeader").await?;
         ensure!(sheffield.state().status("sheffield", "failedLead")["times"] == 1, "status.failedLead");
         let facts = world.facts("newyork")?;

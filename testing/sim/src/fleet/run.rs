@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use flagship_types::{MemberName, Mode, Role, quorum};
 
-use super::fault::Plan;
+use super::database::{DatabaseFault, LATE_REWIND};
+use super::fault::{Fault, Plan, Timed};
 use super::plans;
 use super::world::{Record, World};
 use crate::clock::{Nanos, ms, nanos};
@@ -234,9 +235,15 @@ fn deleting(world: &World) -> Nanos {
     2 * slowest.unwrap_or_default()
 }
 
-/// A database is rewound and admitted, twice if the lead then moves to a better rank.
+/// A database is rewound and admitted, twice if the lead then moves to a better rank. A standby that was slow is held back
+/// for 30 s, and twice as long for each repeat.
 fn resyncing(world: &World) -> Nanos {
-    world.plan.database.map_or(0, |_| ms(50_000))
+    let Some(setup) = world.plan.database else { return 0 };
+    let is_slow =
+        |timed: &&Timed| matches!(timed.fault, Fault::Database { what: DatabaseFault::SlowReplication, .. });
+    let repeats = world.plan.faults.iter().filter(is_slow).count().min(5);
+    let held_back = repeats.checked_sub(1).map_or(0, |more| ms(30_000) << more);
+    ms(50_000) + held_back + if setup.auto_rewind { LATE_REWIND } else { 0 }
 }
 
 /// Only a better rank moves the lead now, once, and never are there two.

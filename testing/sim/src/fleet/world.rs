@@ -480,6 +480,9 @@ impl World {
                         self.hosts[id].known.insert(member.clone());
                     }
                     self.log(format_args!("{name} {event:?}"));
+                    if let NodeEvent::Election(flagship_election::Event::Preflight(preflight)) = &event {
+                        self.begin_preflight(id, preflight);
+                    }
                     if matches!(event, NodeEvent::NameInUse) {
                         self.name_in_use(id);
                     }

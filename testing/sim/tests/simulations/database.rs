@@ -2,8 +2,11 @@
 
 use flagship_node::{ElectionInput, Order, ResignReason};
 use flagship_types::Durability::{Asynchronous, Strict, Synchronous};
-use flagship_types::{Durability, Failback, FleetConfig, Mode, Term};
-use sim::fleet::database::DatabaseFault::{Disconnected, Down, LocalFailover, Rebuilt, Released};
+use flagship_types::{Durability, Failback, FleetConfig, Mode, Pause, Term};
+use sim::fleet::database::DatabaseFault::{
+    CrashLoop, Disconnected, Down, LaggingReplicaPromoted, LocalFailover, Rebuilt, Released, RolledBack,
+    SlowReplication,
+};
 use sim::fleet::database::{DatabaseFault, Databases, Setup};
 use sim::fleet::fault::{Back, Fault, Network, Plan, Timed};
 use sim::fleet::{Act, HostSpec, Record, World, secs};
@@ -31,7 +34,7 @@ fn fleet((mode, durability): (Mode, Durability), faults: &[(f64, f64, Fault)]) -
     let faults =
         faults.iter().cloned().map(|(at, lasts, fault)| Timed { at: secs(at), lasts: secs(lasts), fault });
     let mut plan = Plan::new("scenario", hosts, network, faults.collect());
-    plan.database = Some(Setup { durability, old_witness: false, empty: true });
+    plan.database = Some(Setup { durability, old_witness: false, empty: true, auto_rewind: true });
     let record = Record { timeline: true, ..Record::default() };
     let mut world = World::of(&plan, 1, record);
     (A..=WITNESS).for_each(|host| world.start(host));
@@ -84,6 +87,104 @@ fn a_blip_or_a_daemon_restart_halts_nothing_and_keeps_the_set() {
             await_primary(&mut world, A);
         }
     }
+}
+
+#[test]
+fn a_restart_of_the_primary_moves_nothing_and_keeps_the_set() {
+    for lasts in [1.0, 8.0, 35.0] {
+        let restarts: Vec<_> =
+            (0..5).map(|round| (f64::from(round) * (lasts + 20.0), lasts, copy(A, Down))).collect();
+        let mut world = fleet(DEFAULT, &restarts);
+        let set = world.stored_set(A).cloned();
+        for _ in 0..300 {
+            world.run(secs(1.0));
+            assert!(world.leaders() == [A] && world.stored_set(A) == set.as_ref(), "{}", world.report());
+        }
+        await_primary(&mut world, A);
+    }
+}
+
+#[test]
+fn a_failed_primary_hands_over_and_so_does_its_successor_soon_after() {
+    for what in [Down, CrashLoop] {
+        let mut world = fleet(DEFAULT, &[(0.0, 80.0, copy(A, what)), (180.0, 900.0, copy(B, what))]);
+        world.run(secs(30.0));
+        assert_eq!(world.leaders(), [A]);
+        world.run_until("B commits", secs(45.0), |world| commits(world, B));
+        await_primary(&mut world, B);
+        world.run_until("B fails", secs(180.0), |world| !world.takes_writes(B));
+        world.run_until("A commits", secs(75.0), |world| commits(world, A));
+        assert_eq!(world.violations(), [], "{}", world.report());
+    }
+}
+
+#[test]
+fn a_paused_fleet_keeps_a_primary_that_is_down() {
+    let mut world = fleet(DEFAULT, &[(2.0, 70.0, copy(A, Down))]);
+    world.with_machine(A, |machine, now| {
+        machine.order(Order::Pause(Some(Pause { since_ms: 0, reason: "restore".into() })), now).unwrap();
+    });
+    world.run(secs(72.0));
+    assert_eq!(world.leaders(), [A]);
+    await_primary(&mut world, A);
+}
+
+#[test]
+fn a_slow_standby_leaves_the_set_once_and_returns_when_it_has_kept_up() {
+    let mut world = fleet(DEFAULT, &[(0.0, 120.0, copy(B, SlowReplication))]);
+    let is_alone = |world: &World| world.stored_set(A).is_some_and(|set| set.standby.is_none());
+    world.run(secs(10.0));
+    assert!(!is_alone(&world));
+    world.run_until("B leaves", secs(8.0), is_alone);
+    for _ in 0..125 {
+        world.run(secs(1.0));
+        assert!(is_alone(&world), "{}", world.report());
+    }
+    await_primary(&mut world, A);
+}
+
+#[test]
+fn a_standby_that_is_ahead_takes_over_and_nothing_is_rewound_automatically() {
+    for what in [RolledBack, LaggingReplicaPromoted] {
+        // A daemon that restarts has only the standby's report to go by.
+        for daemon in [None, Some((1.0, 2.0, restart(A)))] {
+            let faults: Vec<_> = [(0.0, 8.0, copy(A, what))].into_iter().chain(daemon).collect();
+            let mut world = fleet(DEFAULT, &faults);
+            world.run(secs(8.0));
+            world.run_until("B commits", secs(45.0), |world| commits(world, B));
+            await_primary(&mut world, B);
+            assert_eq!(world.automatic_rewinds(), 0);
+        }
+    }
+}
+
+#[test]
+fn a_primary_that_has_lost_commits_waits_for_an_unreachable_standby() {
+    let faults = [(0.0, 3.0, copy(A, RolledBack)), (0.5, 100.0, copy(B, Down)), (0.5, 100.0, restart(B))];
+    let mut world = fleet(DEFAULT, &faults);
+    world.run(secs(100.0));
+    assert!(world.last_commit().is_some_and(|(_, age)| age > secs(99.0)), "{}", world.report());
+    await_primary(&mut world, B);
+}
+
+#[test]
+fn the_old_primary_is_rewound_after_a_cut_but_not_after_force_lead() {
+    let mut world = fleet(DEFAULT, &[(0.0, 40.0, Fault::Split { side: vec![A] })]);
+    world.run(secs(40.0));
+    await_primary(&mut world, B);
+    assert_eq!(world.automatic_rewinds(), 1, "{}", world.report());
+
+    // B is in sync here too, but without a majority only force-lead promotes it.
+    let lost = [(0.0, 60.0, Fault::Split { side: vec![A] }), (0.0, 60.0, restart(WITNESS))];
+    let mut world = fleet(DEFAULT, &lost);
+    world.run(secs(30.0));
+    let stopped = vec![world.stored_set(B).unwrap().primary.member.clone()];
+    world.with_machine(B, |machine, now| {
+        machine.order(Order::ForceLead { above: Term(10), stopped }, now).unwrap();
+    });
+    world.run_until("B commits", secs(60.0), |world| commits(world, B));
+    world.run_until("the administrator rewinds A", secs(150.0), World::is_database_in_sync);
+    assert_eq!(world.automatic_rewinds(), 0, "{}", world.report());
 }
 
 #[test]

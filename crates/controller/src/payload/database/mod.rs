@@ -4,4 +4,6 @@ pub(crate) mod gate;
 pub(crate) mod object;
 mod observer;
 pub(crate) mod report;
+mod rewind;
+mod stopped;
 pub(crate) mod task;

@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use flagship_database::{FIELD_MANAGER, Names, Preset, Settings, Site, stored_peer};
+use flagship_database::{FIELD_MANAGER, Names, Preset, Record, Settings, Site, stored_peer};
 use flagship_k8s_api::Durability;
 use flagship_k8s_api::internal::{DatabaseSpec, MultiClusterStatus};
 use flagship_payload::{Cluster, Permits};
@@ -47,6 +47,8 @@ pub(super) struct Writer<'a> {
     pub object: &'a Value,
     pub permits: &'a dyn Permits,
     pub purpose: Purpose,
+    /// What a role patch stores.
+    pub record: Record,
 }
 
 impl DatabaseApi {
@@ -128,9 +130,16 @@ impl DatabaseApi {
         {
             return Ok(());
         }
-        Writer { api: self, site, object, permits, purpose: Purpose::Delete }
-            .halt(Settings { halt: true, ..settings })
-            .await
+        Writer {
+            api: self,
+            site,
+            object,
+            permits,
+            purpose: Purpose::Delete,
+            record: site.observe(object, None).record,
+        }
+        .halt(Settings { halt: true, ..settings })
+        .await
     }
 
     async fn patch(&self, site: &Site, params: &PatchParams, patch: &Patch<Value>) -> Result<(), CallError> {
@@ -164,7 +173,8 @@ impl Writer<'_> {
         let (params, mut object) = (PatchParams::apply(FIELD_MANAGER).force(), self.object.clone());
         for _ in 0..=CONFLICT_RETRIES {
             self.permitted().await?;
-            match api.patch(site, &params, &Patch::Apply(site.role_patch(&object, settings, token))).await {
+            let patch = site.role_patch_with(&object, settings, token, self.record);
+            match api.patch(site, &params, &Patch::Apply(patch)).await {
                 Err(error) if error.is_conflict() => {
                     object = api.get(site).await.map_err(|error| error.to_string())?;
                 }
@@ -240,7 +250,7 @@ impl Writer<'_> {
         join_all(deletes).await.into_iter().collect()
     }
 
-    async fn permitted(&self) -> Result<(), String> {
+    pub(super) async fn permitted(&self) -> Result<(), String> {
         Cluster::permitted(self.permits, self.purpose, None)
             .await
             .map(drop)

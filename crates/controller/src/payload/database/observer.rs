@@ -30,6 +30,8 @@ pub(super) struct Observer {
     tried: Option<(Instant, bool)>,
     /// For people, from the last observation.
     pub problems: Vec<String>,
+    /// The same, from the last one with a probe.
+    pub warnings: Vec<String>,
 }
 
 impl Observer {
@@ -43,6 +45,7 @@ impl Observer {
             object: None,
             tried: None,
             problems: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 
@@ -107,6 +110,10 @@ impl Observer {
         if !read.fit {
             self.problems.extend(site.problems(object).iter().map(|problem| format!("{title}: {problem}")));
         }
+        if read.lacks_recommended && view.in_sync.is_none() {
+            self.problems
+                .extend(site.recommended(object).iter().map(|problem| format!("{title}: {problem}")));
+        }
         let primary = read.settings.primary;
         let needs_no_probe = match view.duty {
             DatabaseDuty::Halt => primary,
@@ -146,6 +153,14 @@ impl Observer {
             Some((401 | 403, _)) => site.observe(object, Some(&Value::Null)),
             _ => read,
         };
+        let body = answer.as_ref().filter(|(code, _)| *code == 200).map(|(_, body)| body);
+        self.warnings =
+            site.warnings(object, body).iter().map(|warning| format!("{title}: {warning}")).collect();
+        if spec.auto_rewind && site.rewind().is_none() {
+            self.warnings.push(
+                "spec.database.autoRewind has no effect, because the preset has no rewind command".into(),
+            );
+        }
         self.problems.extend(
             probe_problem(seen.probe, answer.map(|(code, _)| code))
                 .map(|problem| format!("{title}: {problem}")),

@@ -22,6 +22,7 @@ pub(super) fn status(
     (me, report): (&MemberName, DatabaseReport),
     seen: &Observation,
     problems: &[String],
+    warnings: &[String],
 ) -> DatabaseStatus {
     let set = view.in_sync.as_ref();
     let copies = || set.into_iter().flat_map(InSyncSet::copies);
@@ -32,7 +33,8 @@ pub(super) fn status(
             .any(|copy| copy.is(name, report) || (copy.member == *name && report.id == 0 && name != me)),
         lag_bytes: (seen.replication().filter(|_| name != me))
             .and_then(|stream| stream.written.saturating_sub(stream.flushed).try_into().ok()),
-        ..Default::default()
+        move_blocked: report.obstacle.map(|obstacle| obstacle.as_str().into()),
+        may_be_ahead: name != me && seen.record.standby_may_be_ahead(),
     };
     let listed =
         copies().find(|copy| copy.member != *me).map(|copy| (copy.member.clone(), DatabaseReport::default()));
@@ -44,7 +46,7 @@ pub(super) fn status(
         "this copy is not the one on record, because its object or its data was replaced. If it holds the data that you \
          want, run flagship fleet force-lead for this member. Otherwise run flagship database rebuild",
     );
-    let problems = replaced.into_iter().chain(problems.iter().map(String::as_str)).take(MAX_PROBLEMS);
+    let problems = replaced.into_iter().chain(problems.iter().map(String::as_str));
     DatabaseStatus {
         name: spec.name.clone(),
         preset: spec.preset.clone(),
@@ -52,14 +54,27 @@ pub(super) fn status(
         durability: spec.durability.unwrap_or_default(),
         members: [member(me, report)].into_iter().chain(other).collect(),
         alone_since: alone_since.and_then(|since| Timestamp::from_second(since).ok()).map(Time),
-        problems: problems.map(|problem| problem.chars().take(MAX_PROBLEM_CHARS).collect()).collect(),
+        problems: bounded(problems),
+        warnings: bounded(warnings.iter().map(String::as_str)),
         ..Default::default()
     }
 }
 
+fn bounded<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<String> {
+    texts.take(MAX_PROBLEMS).map(|text| text.chars().take(MAX_PROBLEM_CHARS).collect()).collect()
+}
+
 /// What an earlier process stored, without its observations.
 pub(crate) fn unobserved(stored: &DatabaseStatus) -> Box<DatabaseStatus> {
-    Box::new(DatabaseStatus { members: Vec::new(), problems: Vec::new(), ..stored.clone() })
+    let DatabaseStatus { name, preset, preset_config_map, durability, alone_since, .. } = stored.clone();
+    Box::new(DatabaseStatus {
+        name,
+        preset,
+        preset_config_map,
+        durability,
+        alone_since,
+        ..Default::default()
+    })
 }
 
 /// The lag that the status shows, and since when.
@@ -119,6 +134,10 @@ pub(super) fn event(action: &Action, seen: &Observation) -> Option<Happening> {
         Action::Found if !seen.founding => {
             Happening::normal("DatabaseFounding", "creating the database, because neither cluster has data")
         }
+        Action::Rewind => Happening::normal(
+            "DatabaseRewinding",
+            "rewinding the former primary in this cluster, which discards only changes that were never acknowledged",
+        ),
         _ => return None,
     };
     Some(happening.event_only())

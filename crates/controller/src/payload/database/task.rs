@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use flagship_database::{Action, Coordinator, Names, Observation, Policy};
 use flagship_k8s_api::Durability;
-use flagship_k8s_api::internal::DatabaseSpec;
-use flagship_node::{Command, DatabaseCommand, Directive, ElectionInput, ResignReason, boot_now, wall_ms};
-use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseView, Purpose};
+use flagship_k8s_api::internal::{CommitsStoppedStatus, DatabaseSpec};
+use flagship_node::{Command, DatabaseCommand, Directive, boot_now, wall_ms};
+use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, Purpose};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -17,6 +17,9 @@ use super::gate::Change;
 use super::object::{DatabaseApi, Writer};
 use super::observer::Observer;
 use super::report::{self, CommittedSet, ShownLag};
+use super::rewind::Rewinder;
+use super::stopped::Situation;
+use crate::api::happenings::Happening;
 use crate::daemon::tasks::{tell, until};
 use crate::payload::progress::{Progress, Target};
 use crate::payload::step::Steps;
@@ -47,6 +50,7 @@ pub(crate) async fn run(steps: Arc<Steps>, mut targets: watch::Receiver<Target>)
         info!("the database is no longer managed, and keeps its role");
         steps.node.tell(Command::Database(DatabaseCommand::Report(None))).await;
         steps.context.observer.database(&steps.node.snapshot().callsign, &steps.member(), None);
+        steps.context.observer.database_commit_wait(&steps.node.snapshot().callsign, &steps.member(), None);
         steps.report(|progress| progress.database = None);
     }
 }
@@ -65,6 +69,12 @@ struct Task<'a> {
     coordinator: Coordinator,
     lag: ShownLag,
     committed: CommittedSet,
+    rewinder: Rewinder,
+    /// What the status says about stopped commits.
+    stopped: Option<CommitsStoppedStatus>,
+    /// What the election was last told.
+    hands_over: bool,
+    is_suspended: bool,
     /// During a promotion: an observation that the next turn can use, and when it ended.
     recent: Option<(Observation, Instant)>,
     allowed_since: Option<Instant>,
@@ -91,6 +101,10 @@ impl<'a> Task<'a> {
             coordinator,
             lag: ShownLag::default(),
             committed: CommittedSet::default(),
+            rewinder: Rewinder::default(),
+            stopped: None,
+            hands_over: false,
+            is_suspended: false,
             recent: None,
             allowed_since: None,
             error: None,
@@ -128,7 +142,11 @@ impl<'a> Task<'a> {
             None => (policy.release, self.spec.durability) = (true, Some(Durability::Asynchronous)),
         }
         policy.durability = self.spec.durability.unwrap_or_default().into();
-        policy.down_timeout = target.settings.health.promote_timeout;
+        policy.down_timeout = self.spec.failover_after(&target.settings.health);
+        policy.auto_rewind = self.spec.auto_rewind
+            && !target.settings.suspend
+            && self.observer.site.as_ref().is_some_and(|site| site.rewind().is_some());
+        self.is_suspended = target.settings.suspend;
         policy.wall = wall_ms() / 1000;
         policy
     }
@@ -154,8 +172,11 @@ impl<'a> Task<'a> {
         policy.may_promote = matches!(allowed, Some(Change::Promotion(_)));
         policy.may_demote = matches!(allowed, Some(Change::Demotion(_)));
         let hurries = allowed.is_some() && self.allowed_since.get_or_insert(began).elapsed() < HURRY_FOR;
+        if let Some((action, succeeded)) = self.rewinder.poll() {
+            self.coordinator.finished(&action, succeeded);
+        }
         let action = self.coordinator.step(&view, &seen, policy, boot_now());
-        self.publish(&view, &seen, action.as_ref()).await;
+        self.publish(&view, &seen, policy, action.as_ref()).await;
         let done = change.filter(|change| match change {
             Change::Promotion(_) => self.coordinator.is_serving(&view, &seen),
             Change::Demotion(_) => self.coordinator.has_stepped_down(&view, &seen),
@@ -187,19 +208,37 @@ impl<'a> Task<'a> {
         Some(false)
     }
 
-    async fn publish(&mut self, view: &DatabaseView, seen: &Observation, action: Option<&Action>) {
+    async fn publish(
+        &mut self,
+        view: &DatabaseView,
+        seen: &Observation,
+        policy: Policy,
+        action: Option<&Action>,
+    ) {
         let (snapshot, report) = (self.steps.node.snapshot(), self.coordinator.report(view, seen));
-        self.steps.node.tell(Command::Database(DatabaseCommand::Report(Some(report)))).await;
         if let Some(event) = self.committed.update(view) {
             self.steps.happenings.tell(event);
         }
-        let problems = [&self.observer.problems, self.error.as_slice()].concat();
-        let mut status = report::status(&self.spec, view, (&snapshot.member, report), seen, &problems);
-        self.steps.context.observer.database(
-            &snapshot.callsign,
-            &snapshot.member,
-            Some(&status.clone().into()),
-        );
+        let (problems, warnings) = self.findings(view, seen, report);
+        let mut status =
+            report::status(&self.spec, view, (&snapshot.member, report), seen, &problems, &warnings);
+        status.restart_pending = self.coordinator.is_restart_expected(seen);
+        let (is_suspended, has_timeout) = (self.is_suspended, policy.down_timeout.is_some());
+        let situation = Situation { snapshot: &snapshot, view, status: &status, is_suspended, has_timeout };
+        let now = i64::try_from(policy.wall).unwrap_or_default();
+        self.stopped =
+            self.coordinator.stopped().map(|stopped| situation.describe(stopped, self.stopped.as_ref(), now));
+        status.commits_stopped.clone_from(&self.stopped);
+        if !std::mem::replace(&mut self.hands_over, report.hands_over) && report.hands_over {
+            let cause = self.stopped.as_ref().map_or("it cannot be promoted", |stopped| &stopped.message);
+            let note = format!("the database in this cluster cannot commit: {cause}");
+            self.steps.happenings.tell(Happening::warning("DatabaseFailed", note));
+        }
+        let (observer, callsign, member) =
+            (&self.steps.context.observer, &snapshot.callsign, &snapshot.member);
+        observer.database(callsign, member, Some(&status.clone().into()));
+        let leads = self.stopped.is_some() || matches!(view.duty, DatabaseDuty::Lead { .. });
+        observer.database_commit_wait(callsign, member, leads.then(|| self.coordinator.commit_wait(seen)));
         self.lag.steady(&mut status);
         let will_wait = matches!(action, Some(Action::Patch(settings)) if settings.wait);
         let waits = seen.settings.primary && (seen.settings.wait || will_wait);
@@ -210,11 +249,45 @@ impl<'a> Task<'a> {
                 (progress.database, progress.commits_wait) = (Some(Box::new(status)), waits);
             });
         }
+        // Last, because a preflight that this starts reads the progress.
+        self.steps.node.tell(Command::Database(DatabaseCommand::Report(Some(report)))).await;
+    }
+
+    /// The problems and the warnings.
+    fn findings(
+        &mut self,
+        view: &DatabaseView,
+        seen: &Observation,
+        report: DatabaseReport,
+    ) -> (Vec<String>, Vec<String>) {
+        let may_rewind = self.coordinator.may_rewind(view, seen);
+        self.rewinder.error.take_if(|_| !may_rewind);
+        let problems =
+            [&self.observer.problems, self.error.as_slice(), self.rewinder.error.as_slice()].concat();
+        let mut warnings = self.observer.warnings.clone();
+        let low =
+            Coordinator::low_limits(view, seen).into_iter().filter(|_| report.role == DatabaseRole::Standby);
+        warnings.extend(low.filter_map(|(index, needed)| {
+            let name = self.observer.site.as_ref()?.limit_name(index)?;
+            Some(format!("set {name} of this copy to at least {needed}, as on the primary, or it cannot be promoted promptly"))
+        }));
+        if may_rewind
+            && self.rewinder.error.is_none()
+            && (report.role == DatabaseRole::Diverged || seen.record.rewinding)
+        {
+            warnings.push("this copy is being rewound automatically, so no command is needed".into());
+        }
+        (problems, warnings)
     }
 
     /// Returns why it failed.
-    async fn attempt(&self, action: &Action, view: &DatabaseView, seen: &Observation) -> Option<String> {
-        let Err(error) = self.act(action, view).await else {
+    async fn attempt(&mut self, action: &Action, view: &DatabaseView, seen: &Observation) -> Option<String> {
+        let result = self.act(action, view, seen).await;
+        // The rewinder reports a command that it has started.
+        if result.is_err() || matches!(action, Action::Halt(_)) {
+            self.coordinator.finished(action, result.is_ok());
+        }
+        let Err(error) = result else {
             if *action != Action::Found {
                 info!(?action, probe = ?seen.probe, "database updated");
             }
@@ -228,21 +301,12 @@ impl<'a> Task<'a> {
         Some(error)
     }
 
-    async fn act(&self, action: &Action, view: &DatabaseView) -> Result<(), String> {
-        let command = match action {
-            Action::Propose(set) => {
-                Command::Database(DatabaseCommand::Propose(view.version, set.clone().map(Box::new)))
-            }
-            Action::HandOver => {
-                Command::Election(ElectionInput::Switchover { to: None, reason: ResignReason::Unhealthy })
-            }
-            _ => return self.write(action, view).await,
-        };
-        self.steps.node.tell(command).await;
-        Ok(())
-    }
-
-    async fn write(&self, action: &Action, view: &DatabaseView) -> Result<(), String> {
+    async fn act(&mut self, action: &Action, view: &DatabaseView, seen: &Observation) -> Result<(), String> {
+        if let Action::Propose(set) = action {
+            let command = DatabaseCommand::Propose(view.version, set.clone().map(Box::new));
+            self.steps.node.tell(Command::Database(command)).await;
+            return Ok(());
+        }
         let Observer { api, site: Some(site), object: Some(object), .. } = &self.observer else {
             return Err("its object has not been read".into());
         };
@@ -250,7 +314,13 @@ impl<'a> Task<'a> {
             &self.steps.write_permits(&CancellationToken::new()).hurried(matches!(action, Action::Halt(_)));
         let purpose =
             if matches!(view.duty, DatabaseDuty::Lead { .. }) { Purpose::Apply } else { Purpose::Delete };
-        let writer = Writer { api, site, object, permits, purpose };
+        let record = match action {
+            Action::Patch(settings) | Action::Halt(settings) => {
+                self.coordinator.record(view, seen, *settings)
+            }
+            _ => seen.record,
+        };
+        let writer = Writer { api, site, object, permits, purpose, record };
         match action {
             Action::Patch(settings) => {
                 writer.set_role(*settings, view.in_sync.as_ref().and_then(|set| set.token.as_deref())).await
@@ -258,6 +328,10 @@ impl<'a> Task<'a> {
             Action::Halt(settings) => writer.halt(*settings).await,
             Action::Found => writer.found().await,
             Action::FinishFounding => writer.merge(site.founded_patch(object)).await,
+            Action::CheckRewind | Action::Rewind => {
+                self.rewinder.start(action, &writer).await;
+                Ok(())
+            }
             _ => Err(format!("{action:?} is not a write")),
         }
     }

@@ -59,12 +59,25 @@ impl Preflight {
         let verdict = verdict.unwrap_or_else(|_| {
             self.checks.incomplete("that member did not report in time whether it can run the payload".into())
         });
-        let theirs = judge(to.as_str(), verdict, reason)?;
+        let theirs = match judge(to.as_str(), verdict, reason) {
+            // The payload cannot commit here either, and the database may have other clients.
+            Err(doubt) if reason == ResignReason::Unhealthy && self.has_database_failed() => Some(doubt),
+            judged => judged?,
+        };
         if asked.elapsed() > MAX_AGE {
             own = self.check_leader(reason, deadline).await?;
         }
         let jobs = timeout_at(deadline, self.jobs_cut_short()).await.ok().flatten();
         Ok([own, jobs, theirs, self.other_payload(to)].into_iter().flatten().collect())
+    }
+
+    fn has_database_failed(&self) -> bool {
+        let progress = self.checks.progress.borrow();
+        progress
+            .database
+            .as_ref()
+            .and_then(|status| status.commits_stopped.as_ref())
+            .is_some_and(|stopped| stopped.failover_at.is_some())
     }
 
     /// Both members have just planned their payloads, and so sent their digests.

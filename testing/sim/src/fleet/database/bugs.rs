@@ -41,6 +41,10 @@ impl Buggy for Databases {
         Planted::new(Bug::Coordinator(InCoordinator::PromotedBeforeRemoval), &[18], "site"),
         Planted::new(Bug::Coordinator(InCoordinator::OldPrimaryStopsWaiting), &[19], "site"),
         Planted::new(Bug::Coordinator(InCoordinator::StandbyDoesNotWait), &[21], "site"),
+        Planted::new(Bug::Election(InElection::ReadyPayloadKeepsFailedDatabase), &[22], "primary"),
+        Planted::new(Bug::Coordinator(InCoordinator::AnswerResetsDowntime), &[22], "primary"),
+        Planted::new(Bug::Coordinator(InCoordinator::EvictedAfterRestart), &[22], "primary"),
+        Planted::new(Bug::Coordinator(InCoordinator::LogsNotCompared), &[18], "lost-log"),
     ];
 
     fn run_with(&self, bug: Bug, plan: &Plan, seed: u64) -> Vec<Violation> {

@@ -1,4 +1,4 @@
-//! Invariants 18 to 21 of docs/dev/election.md, checked against the logs and what is stored.
+//! Invariants 18 to 22 of docs/dev/election.md, checked against the logs and what is stored.
 
 use std::time::Duration;
 
@@ -8,11 +8,17 @@ use flagship_types::{DatabaseCopy, Durability, FleetConfig, InSyncSet, MemberNam
 
 use super::engine::Management;
 use super::{DatabaseFault, Setup};
-use crate::clock::{Nanos, ms};
+use crate::clock::{Nanos, ms, nanos};
 use crate::fleet::fault::Host;
 use crate::fleet::world::World;
 
 const RESUME_WITHIN: Nanos = ms(15_000);
+/// How long a primary that has restarted waits for its standby.
+const RECONNECT: Nanos = ms(20_000);
+/// Without the time that the payload takes to stop.
+const FAILOVER_WITHIN: Nanos = ms(75_000);
+/// An earlier fault may still cost the standby its place in the set for this long.
+const AFTERMATH: Nanos = ms(20_000);
 
 #[derive(Clone, Copy)]
 struct Acknowledged {
@@ -30,6 +36,10 @@ pub(super) struct Ledger {
     last: Option<Acknowledged>,
     /// When commits last worked, or had a reason not to.
     excused: Nanos,
+    /// When there last was a fault other than that of one copy.
+    disturbed: Nanos,
+    /// The primary that is faulty beside a standby in sync, and since when.
+    failing: Option<(Host, Nanos)>,
 }
 
 impl World {
@@ -69,7 +79,13 @@ impl World {
             }
     }
 
-    fn is_managed(&self) -> bool {
+    /// Whether that host is the primary of its stored set, and the other copy its standby.
+    pub(super) fn is_protected(&self, host: Host) -> bool {
+        self.is_named_primary(host)
+            && self.stored_config(host).is_some_and(|config| self.is_listed(config, 1 - host))
+    }
+
+    pub(super) fn is_managed(&self) -> bool {
         self.database.management == [Management::Managed; 2]
     }
 
@@ -87,7 +103,7 @@ impl World {
         } else if !self.has_every_commit(host) {
             self.violate(18, format!("{name} serves without an acknowledged commit"));
         }
-        self.database.ledger = Ledger { last: Some(new), excused: self.now };
+        (self.database.ledger.last, self.database.ledger.excused) = (Some(new), self.now);
         if setup.durability == Durability::Strict && self.is_managed() && !self.has_every_commit(1 - host) {
             self.violate(21, format!("{name} acknowledged a commit that only it has"));
         }
@@ -102,9 +118,11 @@ impl World {
             };
             config.mode == Mode::Quorum && has_majority(&config.voters, grants)
         };
+        let is_incomplete =
+            |host: Host| !self.has_every_commit(host) && !self.database.sites[host].is_damaged;
         let is_eligible =
             |host| stored().any(|(_, config)| self.is_listed(config, host) && can_elect(config));
-        if let Some(host) = (0..2).find(|host| !self.has_every_commit(*host) && is_eligible(*host)) {
+        if let Some(host) = (0..2).find(|host| is_incomplete(*host) && is_eligible(*host)) {
             self.violate(
                 18,
                 format!("{} is in the set and lacks an acknowledged commit", self.hosts[host].spec.name),
@@ -113,7 +131,7 @@ impl World {
     }
 
     pub(super) fn check_commits_resume(&mut self, setup: Setup) {
-        use DatabaseFault::{Down, LatePatches, OperatorDown, SlowOperator, SlowReplication};
+        use DatabaseFault::{LatePatches, OperatorDown, SlowOperator, SlowReplication};
         let works = |host: Host| self.hosts[host].runs() && self.hosts[host].reaches_api();
         let could_commit = |host: Host| {
             let stores = |voter| {
@@ -126,7 +144,9 @@ impl World {
                 .is_some_and(|copy| self.hosts[host].spec.is(&copy.member) && copy.id != site.instance);
             works(host)
                 && !is_replaced
-                && !self.suffers(host, Down)
+                && !self.is_down(host)
+                && !site.is_damaged
+                && (standby.is_none() || self.now >= site.ready_at.max(site.stopped_at) + RECONNECT)
                 && !self.suffers(host, OperatorDown)
                 && (!site.awaits_log() || self.can_stream_from(1 - host))
                 && self.permitted(host, Purpose::Apply).is_some()
@@ -143,6 +163,50 @@ impl World {
             self.database.ledger.excused = self.now;
         } else if self.now > self.database.ledger.excused + RESUME_WITHIN {
             self.violate(20, "no commit for 15 s, although a member leads and its database runs".into());
+        }
+    }
+
+    /// Once only the primary is faulty, a standby that is in sync takes over.
+    pub(super) fn check_failover(&mut self, setup: Setup) {
+        use DatabaseFault::{CrashLoop, Down, LaggingReplicaPromoted, RolledBack};
+        let has_fault = |host| {
+            [Down, CrashLoop, RolledBack, LaggingReplicaPromoted]
+                .into_iter()
+                .any(|what| self.suffers(host, what))
+        };
+        let is_faulty = |host: Host| has_fault(host) || self.database.sites[host].is_damaged;
+        let is_disturbed = self.active.len() > usize::from(has_fault(0) || has_fault(1))
+            || (is_faulty(0) && is_faulty(1))
+            || !self.is_managed()
+            || self.hosts.iter().any(|host| !host.runs())
+            || setup.durability == Durability::Asynchronous;
+        let ledger = &self.database.ledger;
+        let is_quiet = !is_disturbed && self.now >= ledger.disturbed + AFTERMATH;
+        let begins =
+            (0..2).find(|host| is_faulty(*host) && self.is_protected(*host)).map(|host| (host, self.now));
+        let has_moved = |host: Host| match setup.durability {
+            Durability::Strict => self.takes_writes(1 - host),
+            _ => ledger.last.is_some_and(|last| last.host != host),
+        };
+        let failing =
+            ledger.failing.or(begins).filter(|(host, _)| is_quiet && is_faulty(*host) && !has_moved(*host));
+        self.database.ledger.failing = failing;
+        if is_disturbed {
+            self.database.ledger.disturbed = self.now;
+        }
+        let Some((host, since)) = failing else { return };
+        let [_, stop, end] = self.hosts[host].spec.payload;
+        if self.now > since + FAILOVER_WITHIN + nanos(stop + end) {
+            self.violate(22, format!("the standby has not taken over from {}", self.hosts[host].spec.name));
+        }
+    }
+
+    pub(super) fn check_rewind(&mut self, host: Host) {
+        if !self.has_every_commit(1 - host) {
+            self.violate(
+                18,
+                format!("{} is rewound, and has the only complete copy", self.hosts[host].spec.name),
+            );
         }
     }
 

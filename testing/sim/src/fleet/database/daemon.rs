@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flagship_database::{Action, Coordinator, Observation, Policy, Probe};
 use flagship_election::{Claim, Message};
-use flagship_node::{Directive, ElectionInput, Purpose, ResignReason};
+use flagship_node::{Directive, ElectionInput, Purpose};
 use flagship_types::{DatabaseDuty, DatabaseReport, DatabaseView, Durability, Term};
 use flagship_wire::PeerMessage;
 
@@ -18,8 +18,8 @@ use crate::fleet::world::World;
 const INTERVAL: Nanos = ms(1_000);
 const SHORT_INTERVAL: Nanos = ms(250);
 const DRY_RUN_INTERVAL: Nanos = ms(10_000);
-/// Short enough for faults to outlast it.
-const DOWN_TIMEOUT: Duration = Duration::from_secs(20);
+/// The default of `spec.database.failoverTimeout`.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// A role change in one term.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,6 +49,9 @@ impl Task {
 
 impl World {
     pub(crate) fn start_database_task(&mut self, id: Host) {
+        if self.plan.database.is_some() && id < 2 {
+            self.enable_preflights(id);
+        }
         let is_managed = self.database.management.get(id).is_some_and(|state| *state != Management::Released);
         if self.plan.database.is_none() || !is_managed {
             return;
@@ -113,6 +116,7 @@ impl World {
         policy.release = self.database.management[id] != Management::Managed;
         policy.durability = if policy.release { Durability::Asynchronous } else { setup.durability };
         policy.down_timeout = Some(DOWN_TIMEOUT);
+        (policy.auto_rewind, policy.wall) = (setup.auto_rewind, now / ms(1_000) + 1);
         let Task { coordinator, allowed, done, due, .. } = self.task(id)?;
         policy.may_promote = *allowed == change && matches!(change, Some(Change::Promotion(_)));
         policy.may_demote = *allowed == change && matches!(change, Some(Change::Demotion(_)));
@@ -128,7 +132,8 @@ impl World {
         let (report, is_released) = (coordinator.report(&view, &seen), coordinator.is_released(&view, &seen));
         self.with_machine(id, |machine, now| machine.report_database(Some(report), now));
         if let Some(action) = action {
-            self.carry_out(id, action, &view, &seen);
+            let succeeded = self.carry_out(id, &action, &view, &seen);
+            self.task(id)?.coordinator.finished(&action, succeeded);
         } else if is_released {
             self.database.management[id] = Management::Released;
             self.set_task(id, None);
@@ -139,11 +144,12 @@ impl World {
     fn observe(&mut self, id: Host, view: &DatabaseView) -> Option<Observation> {
         if !self.hosts[id].reaches_api() {
             let mut last = self.task(id)?.last.clone();
-            (last.probe, last.restart_pending) = (Probe::Unknown, false);
+            (last.probe, last.restart_pending, last.log, last.disconnected) =
+                (Probe::Unknown, false, None, false);
             return Some(last);
         }
         let (now, has_operator) = (self.now, self.has_operator(id));
-        let mut seen = self.database.sites[id].observe(self.suffers(id, DatabaseFault::Down), now);
+        let mut seen = self.database.sites[id].observe(self.is_down(id), now);
         let leads = matches!(view.duty, DatabaseDuty::Lead { .. });
         let takes_over =
             leads && view.in_sync.as_ref().is_some_and(|set| !self.hosts[id].spec.is(&set.primary.member));
@@ -153,7 +159,7 @@ impl World {
         if (view.duty == DatabaseDuty::Halt && primary && !seen.settings.halt)
             || (view.duty == DatabaseDuty::Demote && seen.token.is_some())
         {
-            seen.probe = Probe::Unknown;
+            (seen.probe, seen.log) = (Probe::Unknown, None);
             return Some(seen);
         }
         task.tried.take_if(|(at, role)| now >= *at + DRY_RUN_INTERVAL || *role != primary || takes_over);
@@ -164,29 +170,37 @@ impl World {
         Some(seen)
     }
 
-    fn carry_out(&mut self, id: Host, action: Action, view: &DatabaseView, seen: &Observation) {
+    /// Returns whether the action was begun.
+    fn carry_out(&mut self, id: Host, action: &Action, view: &DatabaseView, seen: &Observation) -> bool {
         let name = self.hosts[id].spec.name;
         self.log(format_args!("{name} database {action:?}"));
         let purpose =
             if matches!(view.duty, DatabaseDuty::Lead { .. }) { Purpose::Apply } else { Purpose::Delete };
-        let change = match action {
-            Action::Propose(set) => {
-                return self.with_machine(id, |machine, now| machine.propose_in_sync(view.version, set, now));
+        let record = match action {
+            Action::Patch(settings) | Action::Halt(settings) => {
+                self.task(id).map(|task| task.coordinator.record(view, seen, *settings)).unwrap_or_default()
             }
-            Action::HandOver => {
-                let input = ElectionInput::Switchover { to: None, reason: ResignReason::Unhealthy };
-                return self.with_machine(id, |machine, now| machine.tell(input, now));
+            _ => seen.record,
+        };
+        let change = match *action {
+            Action::Propose(ref set) => {
+                self.with_machine(id, |machine, now| machine.propose_in_sync(view.version, set.clone(), now));
+                return true;
             }
-            _ if !self.hosts[id].reaches_api() || self.permitted(id, purpose).is_none() => return,
-            Action::Patch(settings) => {
-                Edit::Role(settings, view.in_sync.as_ref().and_then(|set| set.token.as_ref()?.parse().ok()))
-            }
+            _ if !self.hosts[id].reaches_api() || self.permitted(id, purpose).is_none() => return false,
+            Action::CheckRewind => return self.can_stream_from(1 - id),
+            Action::Rewind => return self.rewind_automatically(id),
+            Action::Patch(settings) => Edit::Role(
+                settings,
+                view.in_sync.as_ref().and_then(|set| set.token.as_ref()?.parse().ok()),
+                record,
+            ),
             Action::Halt(settings) => {
                 self.delete_database_pod(id);
                 if settings == seen.settings {
-                    return;
+                    return true;
                 }
-                Edit::Role(settings, None)
+                Edit::Role(settings, None, record)
             }
             Action::Found => Edit::Founding(true),
             Action::FinishFounding => Edit::Founding(false),
@@ -196,6 +210,7 @@ impl World {
         let patch =
             Patch { arrives: self.now + self.draw(most), expects: (seen.instance, seen.writes), change };
         self.database.sites[id].patches.push(patch);
+        true
     }
 
     pub(super) fn is_named_primary(&self, host: Host) -> bool {

@@ -4,6 +4,7 @@ use flagship_database::Settings;
 use flagship_types::{Durability, Role};
 
 use super::checks::Ledger;
+use super::preflight::Preflight;
 use super::site::{Pod, Site};
 use super::{DatabaseFault, Setup};
 use crate::clock::{Nanos, ms};
@@ -14,6 +15,11 @@ use crate::fleet::world::{Event, World};
 const TICK: Nanos = ms(100);
 /// How long an administrator takes to rewind a diverged copy.
 const REWIND: Nanos = ms(3_000);
+/// The same if the daemon is expected to do it.
+pub(crate) const LATE_REWIND: Nanos = ms(45_000);
+/// In a crash loop, the database is down and then runs for these times.
+const BACKOFF: Nanos = ms(10_000);
+const UPTIME: Nanos = ms(8_000);
 /// How many records another instance in the standby's site is behind.
 const LOCAL_LAG: usize = 30;
 
@@ -29,6 +35,8 @@ pub(crate) struct Database {
     pub(super) sites: [Site; 2],
     pub(super) management: [Management; 2],
     pub(super) ledger: Ledger,
+    pub(super) preflights: [Option<Preflight>; 2],
+    automatic_rewinds: usize,
 }
 
 impl Database {
@@ -39,7 +47,13 @@ impl Database {
             let settings = Settings { primary: true, wait, ..Settings::default() };
             (sites[0].object, sites[0].running, sites[0].log) = (settings, settings, vec![u64::MAX]);
         }
-        Self { sites, management: [Management::Managed; 2], ledger: Ledger::default() }
+        Self {
+            sites,
+            management: [Management::Managed; 2],
+            ledger: Ledger::default(),
+            preflights: [None; 2],
+            automatic_rewinds: 0,
+        }
     }
 }
 
@@ -55,14 +69,47 @@ impl World {
         self.push(self.now + TICK, Event::DatabaseTick);
         for host in 0..2 {
             self.operate(host);
-            self.replicate(host);
+            if !self.database_runs(host) {
+                self.database.sites[host].stopped_at = self.now;
+            }
+            self.replicate(host, setup);
             if self.takes_writes(host) {
                 self.commit(host, setup);
             }
             self.coordinate(host, setup);
+            self.finish_preflight(host);
         }
         self.check_in_sync_sets();
         self.check_commits_resume(setup);
+        self.check_failover(setup);
+    }
+
+    /// How often a daemon has rewound its copy.
+    pub fn automatic_rewinds(&self) -> usize {
+        self.database.automatic_rewinds
+    }
+
+    /// Whether a fault keeps that copy from running now.
+    pub(super) fn is_down(&self, host: Host) -> bool {
+        use DatabaseFault::{CrashLoop, Down, LaggingReplicaPromoted, RolledBack};
+        [Down, RolledBack, LaggingReplicaPromoted].into_iter().any(|what| self.suffers(host, what))
+            || (self.suffers(host, CrashLoop) && self.now % (BACKOFF + UPTIME) < BACKOFF)
+    }
+
+    pub(super) fn rewind_automatically(&mut self, host: Host) -> bool {
+        if !self.can_stream_from(1 - host) {
+            return false;
+        }
+        self.database.automatic_rewinds += 1;
+        self.check_rewind(host);
+        self.rewind(host);
+        true
+    }
+
+    fn rewind(&mut self, host: Host) {
+        let [copy, source] = self.database.sites.get_disjoint_mut([host, 1 - host]).expect("two sites");
+        let common = source.log.iter().zip(&copy.log).take_while(|(a, b)| a == b).count();
+        copy.log.truncate(common);
     }
 
     pub(super) fn suffers(&self, host: Host, what: DatabaseFault) -> bool {
@@ -77,8 +124,25 @@ impl World {
         // Once a copy is chosen as the primary, only `force-lead` could make up for its loss.
         let is_standby = !self.is_named_primary(host)
             && self.role(host) != Some(Role::Leader)
-            && !self.database.sites[host].running.primary;
+            && !self.database.sites[host].running.primary
+            && !self.database.sites[1 - host].awaits_log();
+        // With two damaged copies, commits are lost whatever the daemons do.
+        let is_intact = self.database.sites.iter().all(|site| !site.is_damaged);
+        let commits = self.last_commit().is_some_and(|(by, age)| by == host && age.as_millis() <= 200);
+        let is_protected = commits && self.is_protected(host) && self.is_managed();
         match what {
+            DatabaseFault::Released => self.database.management[host] = Management::Releasing,
+            _ if !is_intact => {}
+            DatabaseFault::RolledBack | DatabaseFault::LaggingReplicaPromoted if is_protected => {
+                let site = &mut self.database.sites[host];
+                let lost = if what == DatabaseFault::RolledBack { 2 * LOCAL_LAG } else { 5 };
+                site.log.truncate(site.log.len().saturating_sub(lost).max(1));
+                site.is_damaged = true;
+                if what == DatabaseFault::LaggingReplicaPromoted {
+                    (site.timeline, site.local_failovers) = (site.timeline + 1, site.local_failovers + 1);
+                }
+                site.close_connections();
+            }
             DatabaseFault::Rebuilt if self.is_healthy_primary(1 - host) => {
                 self.database.sites[host] = Site::empty(self.now);
             }
@@ -88,7 +152,6 @@ impl World {
                 (site.instance, site.pod) = (site.instance + 1, Pod::Gone);
                 self.database.sites[1 - host].confirmed = None;
             }
-            DatabaseFault::Released => self.database.management[host] = Management::Releasing,
             _ => {}
         }
     }
@@ -100,6 +163,7 @@ impl World {
     /// A demoted copy also serves its log.
     pub(super) fn can_stream_from(&self, host: Host) -> bool {
         self.database_runs(host)
+            && self.now >= self.database.sites[host].ready_at
             && self.paths.open(0, 1)
             && self.paths.open(1, 0)
             && !self.either_suffers(DatabaseFault::Disconnected)
@@ -107,10 +171,10 @@ impl World {
 
     fn database_runs(&self, host: Host) -> bool {
         let site = &self.database.sites[host];
-        site.has_pod() && !site.running.halt && !self.suffers(host, DatabaseFault::Down)
+        site.has_pod() && !site.running.halt && !self.is_down(host)
     }
 
-    fn replicate(&mut self, from: Host) {
+    fn replicate(&mut self, from: Host, setup: Setup) {
         let (now, to) = (self.now, 1 - from);
         if self.database.sites[to].running.primary || !self.can_stream_from(from) || !self.database_runs(to) {
             return;
@@ -121,11 +185,18 @@ impl World {
         if source.log.get(standby.log.len() - 1) == standby.log.last() {
             standby.log.extend(source.log[standby.log.len()..].iter().take(batch));
             (source.confirmed, standby.diverged_since) = (Some((standby.log.len(), now)), None);
-        } else if source.running.primary && now >= *standby.diverged_since.get_or_insert(now) + REWIND {
-            let common = source.log.iter().zip(&standby.log).take_while(|(a, b)| a == b).count();
-            if self.is_healthy_primary(from) {
-                self.database.sites[to].log.truncate(common);
-            }
+            (standby.timeline, standby.received_at) = (source.timeline, now);
+            standby.is_damaged &= standby.log.len() < source.log.len();
+            return;
+        }
+        let patience = if setup.auto_rewind && standby.record.rewindable { LATE_REWIND } else { REWIND };
+        // The command refuses a copy that is in the set.
+        if source.running.primary
+            && now >= *standby.diverged_since.get_or_insert(now) + patience
+            && self.is_healthy_primary(from)
+            && self.stored_set(from).is_some_and(|set| set.standby.is_none())
+        {
+            self.rewind(to);
         }
     }
 

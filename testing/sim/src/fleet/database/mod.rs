@@ -7,12 +7,13 @@ mod daemon;
 mod engine;
 mod model;
 mod operator;
+mod preflight;
 mod site;
 
 use flagship_types::Durability;
 
 pub(crate) use daemon::{Change, Task};
-pub(crate) use engine::Database;
+pub(crate) use engine::{Database, LATE_REWIND};
 pub use model::Databases;
 
 /// The database of a plan.
@@ -24,6 +25,8 @@ pub struct Setup {
     pub old_witness: bool,
     /// Both copies begin without data. Otherwise the first is a primary already.
     pub empty: bool,
+    /// The daemons rewind a former primary, and the administrator is slow.
+    pub auto_rewind: bool,
 }
 
 /// What goes wrong with one copy, until the fault ends.
@@ -31,6 +34,12 @@ pub struct Setup {
 pub enum DatabaseFault {
     /// It does not run. It starts again in the role that it had.
     Down,
+    /// It crashes 8 s after each start, before it is ready.
+    CrashLoop,
+    /// As a primary with a standby in sync, it is down and returns with an older state of its volume.
+    RolledBack,
+    /// The same, but a local replica that lags a little is promoted.
+    LaggingReplicaPromoted,
     /// Replication is cut, while the daemons reach each other.
     Disconnected,
     /// Replication is slower than the writer.

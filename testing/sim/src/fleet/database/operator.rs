@@ -2,7 +2,7 @@
 
 use flagship_database::Settings;
 
-use super::DatabaseFault::{Down, OperatorDown, SlowOperator};
+use super::DatabaseFault::{OperatorDown, SlowOperator};
 use super::site::Pod;
 use crate::clock::{Nanos, ms};
 use crate::fleet::fault::Host;
@@ -18,7 +18,10 @@ impl World {
         let before = (site.pod, site.running);
         let arrived: Vec<_> = site.patches.extract_if(.., |patch| patch.arrives <= now).collect();
         arrived.iter().filter(|_| admits).for_each(|patch| site.apply(patch));
-        if self.suffers(host, Down) {
+        if self.is_down(host) {
+            let crashes_again = self.suffers(host, super::DatabaseFault::CrashLoop);
+            self.database.sites[host].ready_at =
+                now + if crashes_again { ms(10_000) } else { self.draw(ms(6_000)) };
             return self.database.sites[host].close_connections();
         }
         self.create_data(host);
@@ -127,6 +130,7 @@ impl World {
             site.demoting_until = Some(done + ms(1_000));
         } else {
             (site.running.primary, site.promoted, site.restart_at) = (true, self.now, Some(done));
+            site.timeline += 1;
         }
     }
 }

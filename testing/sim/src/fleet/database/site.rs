@@ -1,11 +1,14 @@
 //! One copy: its object, its pod and its log, and how a preset reads and patches them.
 
-use flagship_database::{Observation, Probe, Replication, Settings};
+use flagship_database::{Observation, Probe, Record, Replication, Settings};
+use flagship_types::LogPosition;
 
 use crate::clock::{Nanos, ms};
 
 /// How long a primary still lists a standby that is gone.
 const SENDER_TIMEOUT: Nanos = ms(7_000);
+/// How long a standby still counts as connected to a primary that is gone.
+const RECEIVER_TIMEOUT: Nanos = ms(5_000);
 
 /// A patch on its way to the API server. It arrives whatever becomes of its sender.
 pub(super) struct Patch {
@@ -16,7 +19,7 @@ pub(super) struct Patch {
 }
 
 pub(super) enum Edit {
-    Role(Settings, Option<u64>),
+    Role(Settings, Option<u64>, Record),
     Founding(bool),
 }
 
@@ -56,6 +59,18 @@ pub(super) struct Site {
     /// What the standby last confirmed, and when.
     pub confirmed: Option<(usize, Nanos)>,
     pub diverged_since: Option<Nanos>,
+    pub record: Record,
+    pub timeline: u64,
+    /// Counts failovers within a primary's cluster.
+    pub local_failovers: u64,
+    /// After a crash, the other copy cannot connect before this.
+    pub ready_at: Nanos,
+    /// When the database last did not run.
+    pub stopped_at: Nanos,
+    /// When it last heard from the primary.
+    pub received_at: Nanos,
+    /// It has lost acknowledged commits through no fault of the daemons.
+    pub is_damaged: bool,
 }
 
 impl Site {
@@ -79,8 +94,9 @@ impl Site {
     pub(super) fn apply(&mut self, patch: &Patch) {
         match patch.change {
             _ if patch.expects != (self.instance, self.writes) => {}
-            Edit::Role(settings, _) if settings.primary && self.demoting_until.is_some() => {}
-            Edit::Role(settings, token) => {
+            Edit::Role(settings, ..) if settings.primary && self.demoting_until.is_some() => {}
+            Edit::Role(settings, token, record) => {
+                self.record = record;
                 self.demotion_token.take_if(|_| settings.primary || self.object.primary);
                 self.promotion_token = token.or(self.promotion_token).filter(|_| settings.token);
                 self.object = Settings { token: self.promotion_token.is_some(), ..settings };
@@ -95,6 +111,7 @@ impl Site {
         let mut seen = Observation::default();
         (seen.id, seen.instance, seen.writes) = (self.id, self.instance, self.writes);
         (seen.fit, seen.adoptable, seen.outdated) = (true, true, self.writes == 0);
+        seen.detects_disconnect = true;
         seen.identity = self.log.first().copied().unwrap_or_default();
         seen.settings = self.object;
         seen.token = self.demotion_token.filter(|_| !self.object.primary).map(|token| token.to_string());
@@ -112,6 +129,11 @@ impl Site {
             true => Probe::Primary(stream),
             false => Probe::Standby { position: written },
         };
+        let runs = matches!(seen.probe, Probe::Primary(_) | Probe::Standby { .. });
+        seen.log = runs.then(|| LogPosition::new(self.timeline, written));
+        seen.disconnected = runs && !self.running.primary && now >= self.received_at + RECEIVER_TIMEOUT;
+        (seen.record, seen.local_instance) = (self.record, self.local_failovers);
+        (seen.unready, seen.fenced) = (now < self.ready_at, self.object.halt);
         seen
     }
 }

@@ -9,13 +9,15 @@ use rand_pcg::Pcg64Mcg;
 use super::draft::Draft;
 use super::{Kind, by_weight, fleet, mixed, network, of_quorum, operator, process, replicas, vote};
 use crate::fleet::database::DatabaseFault::{
-    Disconnected, Down, LatePatches, LocalFailover, OperatorDown, Rebuilt, Released, SlowOperator,
-    SlowReplication,
+    CrashLoop, Disconnected, Down, LaggingReplicaPromoted, LatePatches, LocalFailover, OperatorDown, Rebuilt,
+    Released, RolledBack, SlowOperator, SlowReplication,
 };
 use crate::fleet::database::Setup;
 use crate::fleet::fault::{Back, Fault, Host, Plan};
 
-pub(crate) const KINDS: [Kind; 14] = [
+pub(crate) const KINDS: [Kind; 16] = [
+    of_quorum("primary", 3, 15, primary),
+    of_quorum("lost-log", 3, 15, lost_log),
     of_quorum("site", 3, 20, site),
     of_quorum("stale-standby", 3, 20, stale_standby),
     of_quorum("admission", 3, 30, admission),
@@ -55,7 +57,8 @@ pub(crate) fn draw(seed: u64, name: Option<&str>) -> Plan {
         matches!(timed.fault, Fault::Crash { host: 0 | 1, back: Some(Back::Blank | Back::Behind), .. })
     });
     let old_witness = draft.chance(4) && !loses_status;
-    draft.plan.database = Some(Setup { durability, old_witness, empty: draft.chance(4) });
+    draft.plan.database =
+        Some(Setup { durability, old_witness, empty: draft.chance(4), auto_rewind: draft.chance(2) });
     draft.plan.faults.sort_by_key(|timed| timed.at);
     draft.plan
 }
@@ -113,6 +116,20 @@ fn power_off(draft: &mut Draft, at: Duration, lasts: Duration, host: Host) {
 fn site(draft: &mut Draft) {
     let (lasts, host) = (draft.ms(3_000, 60_000), draft.rng.random_range(0..2));
     power_off(draft, Duration::ZERO, lasts, host);
+}
+
+/// Only the primary is faulty, and for longer than the other faults.
+fn primary(draft: &mut Draft) {
+    let (host, at, lasts) = (draft.leader(), draft.ms(0, 60_000), draft.ms(30_000, 200_000));
+    let what = if draft.chance(2) { Down } else { CrashLoop };
+    draft.add(at, lasts, Fault::Database { host, what });
+}
+
+/// The primary returns without its last commits.
+fn lost_log(draft: &mut Draft) {
+    let (host, at, lasts) = (draft.leader(), draft.ms(0, 10_000), draft.ms(500, 20_000));
+    let what = if draft.chance(2) { RolledBack } else { LaggingReplicaPromoted };
+    draft.add(at, lasts, Fault::Database { host, what });
 }
 
 /// The standby is lost, then the primary, and the standby returns first. Or the primary returns without its status.
