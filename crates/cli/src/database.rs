@@ -56,26 +56,26 @@ impl<'a> Database<'a> {
         }
     }
 
-    /// Reads the object and probes its pod. A forbidden probe is an error, so that it never passes for a stopped pod.
+    /// Reads the object and probes its pod.
     pub(crate) async fn observe(&self) -> Result<(Value, Observation), Stop> {
         let object = self.read().await?;
-        let mut answer = None;
-        if let Some(path) = self.site.probe_path(&self.name.namespace, &object) {
-            let request = http::Request::get(path)
-                .body(Vec::new())
-                .map_err(|error| Stop::failure(format!("cannot probe {self}: {error}")))?;
-            match self.cluster.call(async { Ok(self.cluster.client.request_text(request).await) }).await {
-                Ok(Ok(text)) => answer = Some(serde_json::from_str(&text).unwrap_or(Value::Null)),
-                Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => {
-                    return Err(Stop::failure(format!(
-                        "cannot probe {self}: you need permission to get pods/proxy"
-                    )));
-                }
-                _ => {}
-            }
-        }
-        let seen = self.site.observe(&object, answer.as_ref());
+        let seen = self.site.observe(&object, self.probe(&object).await?.as_ref());
         Ok((object, seen))
+    }
+
+    /// The answer, if there is one. A forbidden probe is an error, so that it never passes for a stopped pod.
+    pub(crate) async fn probe(&self, object: &Value) -> Result<Option<Value>, Stop> {
+        let Some(path) = self.site.probe_path(&self.name.namespace, object) else { return Ok(None) };
+        let request = http::Request::get(path)
+            .body(Vec::new())
+            .map_err(|error| Stop::failure(format!("cannot probe {self}: {error}")))?;
+        match self.cluster.call(async { Ok(self.cluster.client.request_text(request).await) }).await {
+            Ok(Ok(text)) => Ok(Some(serde_json::from_str(&text).unwrap_or(Value::Null))),
+            Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => {
+                Err(Stop::failure(format!("cannot probe {self}: you need permission to get pods/proxy")))
+            }
+            _ => Ok(None),
+        }
     }
 }
 

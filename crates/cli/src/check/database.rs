@@ -23,6 +23,9 @@ pub(super) fn agreement(fleet: &[Located]) -> Vec<Finding> {
     let said = |what: &str| format!("{}: spec.database {what} in {names}", first.fleet);
     let defaulted = |spec: &DatabaseSpec| DatabaseSpec {
         durability: Some(spec.durability.unwrap_or_default()),
+        // Each member decides these for its own copy.
+        failover_timeout: None,
+        auto_rewind: false,
         ..spec.clone()
     };
     let has_unread = first.object.status.iter().flat_map(|status| &status.members).any(|row| {
@@ -86,9 +89,27 @@ async fn settings(database: &Database<'_>, one: &Located) -> Result<Vec<Finding>
     {
         return Err(Stop::failure(format!("{}: {error}", one.name)));
     }
-    let problems = database.site.problems(&database.read().await?);
+    let object = database.read().await?;
+    let mut problems = database.site.problems(&object);
+    let config = one.object.status.as_ref().and_then(|status| status.configuration.as_ref());
+    if config.is_none_or(|config| config.in_sync.is_none()) {
+        problems.extend(database.site.recommended(&object));
+    }
+    // The daemon reports its own, so a user who may not probe misses nothing for long.
+    let answer = database.probe(&object).await.ok().flatten();
+    let warnings = database.site.warnings(&object, answer.as_ref());
+    let warnings = warnings.iter().filter(|remedy| !problems.contains(remedy)).map(|remedy| {
+        Finding::warn(
+            Topic::Objects,
+            format!("{}: {database} works, but needs a change", one.fleet),
+            as_text(remedy),
+        )
+    });
     let said = |verb| format!("{}: {database} {verb} the preset's requirements", one.fleet);
     let failures =
         problems.iter().map(|remedy| Finding::fail(Topic::Objects, said("does not meet"), as_text(remedy)));
-    Ok(failures.chain(problems.is_empty().then(|| Finding::ok(Topic::Objects, said("meets")))).collect())
+    Ok(failures
+        .chain(problems.is_empty().then(|| Finding::ok(Topic::Objects, said("meets"))))
+        .chain(warnings)
+        .collect())
 }

@@ -234,6 +234,9 @@ async fn database(cluster: &Cluster, objects: &[&Located]) -> Vec<Question> {
         need(&database.name.kind.group, &database.name.kind.plural, None, &["get", "patch"]);
         need("", "pods", Some("proxy"), &["get"]);
         need("", "pods", None, &["list", "delete"]);
+        if one.object.spec.database.as_ref().is_some_and(|spec| spec.auto_rewind) {
+            need("", "pods", Some("exec"), &["get", "create"]);
+        }
         if database.site.waiting_jobs().is_some() {
             need("batch", "jobs", None, &["list", "delete"]);
         }

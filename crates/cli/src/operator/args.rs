@@ -207,6 +207,9 @@ pub struct RepairArgs {
     /// Confirm that data is discarded. Without it, the command only checks whether the repair is allowed
     #[arg(long)]
     pub yes: bool,
+    /// Continue although the copy may have acknowledged commits that the primary lacks
+    #[arg(long)]
+    pub discard_commits: bool,
     /// How long to wait for each step: the halt, the deletion, and the copy catching up
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = flagship_types::parse_duration)]
     pub timeout: Duration,

@@ -139,7 +139,37 @@ async fn a_refused_repair_writes_nothing() {
     .await;
     refused(REBUILD, "replace spec.bootstrap", |_, b| object(b)["spec"]["bootstrap"] = json!({"initdb": {}}))
         .await;
+    refused(REBUILD, "empty destination", |_, b| {
+        object(b)["spec"]["plugins"] = json!([{"isWALArchiver": true}])
+    })
+    .await;
     refused(REBUILD, "cannot list persistentvolumeclaims", |_, b| b.forbidden.push(CLAIMS)).await;
+}
+
+#[tokio::test]
+async fn a_copy_that_may_be_the_only_complete_one_needs_the_override() {
+    let ahead: Change = |_, b| probe(b)["receivedLsn"] = json!("0/A");
+    let recorded: Change = |a, _| {
+        let id = u64::from_str_radix(set(a)["primary"]["id"].as_str().unwrap(), 16).unwrap();
+        object(a)["metadata"]["annotations"]["kube-vip.io/database"] =
+            json!(json!({"record": [id, {"behind": true}]}).to_string());
+    };
+    for change in [ahead, recorded] {
+        for line in [REWIND, REBUILD] {
+            refused(line, "--discard-commits", change).await;
+        }
+        let fleet = operated("create", 201, |_, _| {}).await;
+        change(&mut fleet.newyork.lock().unwrap(), &mut fleet.sheffield.lock().unwrap());
+        expect(&fleet, &format!("{REBUILD} --discard-commits"), Exit::Success, &["sheffield is in sync"])
+            .await;
+    }
+    // A former primary is ahead with changes that were never acknowledged. After force-lead, a person has chosen.
+    for (field, value) in [("fork", "8"), ("aloneSince", "0")] {
+        let fleet = operated("create", 201, |_, _| {}).await;
+        set(&mut fleet.newyork.lock().unwrap())[field] = json!(value);
+        ahead(&mut fleet.newyork.lock().unwrap(), &mut fleet.sheffield.lock().unwrap());
+        expect(&fleet, REBUILD, Exit::Success, &["sheffield is in sync"]).await;
+    }
 }
 
 #[tokio::test]
@@ -217,16 +247,23 @@ async fn a_rewind_runs_kubectl_during_the_halt() {
         assert!(said.contains("ok. 1 passed"), "{said}");
         return;
     };
-    let install = |code: u8| {
+    // Only the check mentions pg_ls_dir.
+    let install = |check: u8, code: u8| {
         let script = format!(
-            "#!/bin/sh\n[ $1 = version ] && exit\nprintf '%s|' \"$@\" >\"$0.log\"\necho no WAL >&2\nexit {code}\n"
+            "#!/bin/sh\n[ $1 = version ] && exit\ncase \"$*\" in *pg_ls_dir*) exit {check};; esac\n\
+             printf '%s|' \"$@\" >\"$0.log\"\necho no WAL >&2\nexit {code}\n"
         );
         std::fs::write(dir.join("kubectl"), script).unwrap();
         std::fs::set_permissions(dir.join("kubectl"), std::fs::Permissions::from_mode(0o755)).unwrap();
     };
     refused(REWIND, "needs kubectl", |_, _| {}).await;
 
-    install(0);
+    install(3, 0);
+    refused(REWIND, "flagship database rebuild sheffield", |_, _| {}).await;
+    install(1, 0);
+    refused(REWIND, "cannot check whether", |_, _| {}).await;
+
+    install(0, 0);
     let changes: [Change; 2] = [|a, _| admit(a, 771), |_, b| drop(b.others.remove(PROBE))];
     for change in changes {
         let fleet = operated("halt", 200, change).await;
@@ -242,7 +279,7 @@ async fn a_rewind_runs_kubectl_during_the_halt() {
     let rest = "--context|sheffield|exec|--namespace|default|db-1|--container|postgres|--|bash|";
     assert!(call.starts_with(&format!("--kubeconfig|{}|{rest}", fleet.kubeconfig)), "{call}");
 
-    install(1);
+    install(0, 1);
     let fleet = operated("", 200, |_, _| {}).await;
     expect(&fleet, REWIND, Exit::Failure, &["no WAL", "flagship database rebuild sheffield --kubeconfig"])
         .await;

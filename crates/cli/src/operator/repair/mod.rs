@@ -188,7 +188,13 @@ impl Repair<'_> {
         let is_asynchronous =
             leader.spec.database.as_ref().and_then(|spec| spec.durability) == Some(Durability::Asynchronous);
         let goal = if is_asynchronous { "streaming" } else { "in sync" };
-        let remedy = "It may still catch up. Watch it: flagship status -w";
+        let remedy = &match self.method {
+            Method::Rewind => format!(
+                "It may still catch up: flagship status -w. If it does not start, the primary has removed the log that it \
+                 needs: flagship database rebuild {member}"
+            ),
+            Method::Rebuild => "It may still catch up. Watch it: flagship status -w".into(),
+        };
         self.wait(&format!("{member} to be {goal}"), remedy, async || {
             let status =
                 leader.read().await.map_err(|error| Stop::new(Exit::Unreachable, error.to_string()))?;

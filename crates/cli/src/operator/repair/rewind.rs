@@ -2,6 +2,7 @@
 
 use std::process::Stdio;
 
+use flagship_database::Rewind;
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -19,6 +20,7 @@ impl Repair<'_> {
         run(Command::new("kubectl").args(["version", "--client"])).await.map_err(|error| {
             Stop::failure(format!("a rewind needs kubectl, which did not run ({error}): install it in $PATH"))
         })?;
+        self.check_log(object).await?;
         let object = self.halt(object).await?;
         self.scene.say(&format!("Rewinding {}", self.copy))?;
         // No timeout: ending kubectl would not end the command in the pod.
@@ -29,11 +31,41 @@ impl Repair<'_> {
         self.lift(&object).await
     }
 
+    /// A rewound copy starts only if the primary still has the log from where the two diverged.
+    async fn check_log(&self, object: &Value) -> Result<(), Stop> {
+        let Some(check) = self.preset_rewind()?.check(object) else { return Ok(()) };
+        run(&mut self.in_pod(object, check)?).await.map_err(|error| {
+            Stop::failure(match error.code {
+                Some(Rewind::LOG_GONE) => {
+                    format!(
+                        "{}\n{error}",
+                        self.rebuild_instead("the log that it needs is gone. Nothing was changed")
+                    )
+                }
+                _ => {
+                    format!("cannot check whether {} can be rewound. Nothing was changed\n{error}", self.copy)
+                }
+            })
+        })
+    }
+
     pub(super) fn rewind_command(&self, object: &Value) -> Result<Command, Stop> {
-        let (copy, clusters) = (&self.copy, &self.args.fleet.clusters);
-        let refusal = |cause| Stop::failure(self.rebuild_instead(cause));
-        let rewind = copy.site.rewind().ok_or_else(|| refusal("the preset has no rewind command"))?;
-        let pod = copy.site.probed_pod(object).ok_or_else(|| refusal("it has no pod"))?;
+        self.in_pod(object, &self.preset_rewind()?.command)
+    }
+
+    fn preset_rewind(&self) -> Result<&Rewind, Stop> {
+        self.copy
+            .site
+            .rewind()
+            .ok_or_else(|| Stop::failure(self.rebuild_instead("the preset has no rewind command")))
+    }
+
+    fn in_pod(&self, object: &Value, words: &[String]) -> Result<Command, Stop> {
+        let (copy, clusters, rewind) = (&self.copy, &self.args.fleet.clusters, self.preset_rewind()?);
+        let pod = copy
+            .site
+            .probed_pod(object)
+            .ok_or_else(|| Stop::failure(self.rebuild_instead("it has no pod")))?;
         let mut command = Command::new("kubectl");
         if let Some(file) = &clusters.kubeconfig {
             command.arg("--kubeconfig").arg(file);
@@ -51,7 +83,7 @@ impl Repair<'_> {
             &rewind.container,
             "--",
         ]);
-        command.args(&rewind.command);
+        command.args(words);
         Ok(command)
     }
 
@@ -63,8 +95,16 @@ impl Repair<'_> {
     }
 }
 
-async fn run(command: &mut Command) -> Result<(), String> {
-    let output = command.stdin(Stdio::null()).output().await.map_err(|error| error.to_string())?;
+#[derive(Debug, thiserror::Error)]
+#[error("{output}")]
+struct Failed {
+    code: Option<i32>,
+    output: String,
+}
+
+async fn run(command: &mut Command) -> Result<(), Failed> {
+    let output = command.stdin(Stdio::null()).output().await;
+    let output = output.map_err(|error| Failed { code: None, output: error.to_string() })?;
     if output.status.success() {
         return Ok(());
     }
@@ -72,5 +112,8 @@ async fn run(command: &mut Command) -> Result<(), String> {
     let mut lines: Vec<_> =
         String::from_utf8_lossy(&text).lines().map(|line| as_text(&printable(line))).collect();
     lines.push(output.status.to_string());
-    Err(lines[lines.len().saturating_sub(LAST_LINES)..].join("\n"))
+    Err(Failed {
+        code: output.status.code(),
+        output: lines[lines.len().saturating_sub(LAST_LINES)..].join("\n"),
+    })
 }

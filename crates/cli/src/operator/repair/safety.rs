@@ -1,5 +1,6 @@
 //! When a copy's data may be discarded: another member's primary runs, and the fleet does not count on this copy.
 
+use flagship_database::internal::{is_ahead, is_comparable};
 use flagship_database::{Observation, Probe};
 use flagship_k8s_api::InSyncStatus;
 use serde_json::Value;
@@ -96,6 +97,17 @@ impl Repair<'_> {
             ),
         )?;
         require(seen.id != live.id, format!("{copy} is also the leader's object: give each member its own"))?;
+        // An older daemon keeps no record.
+        let is_ahead = set.parse().is_ok_and(|set| is_comparable(&set))
+            && seen.log.zip(live.log).is_some_and(|(own, other)| is_ahead(own, other));
+        let is_suspect = live.record.standby_may_be_ahead() && seen.probe != Probe::Empty;
+        require(
+            self.args.discard_commits || !(is_ahead || is_suspect),
+            format!(
+                "{copy} may have acknowledged commits that the primary lost in a restart, and no other copy has them. \
+                 Save its data first, then add --discard-commits"
+            ),
+        )?;
         match self.method {
             Method::Rewind => self.check_rewind(&object, &seen, live.identity)?,
             Method::Rebuild => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flagship_k8s_api::internal::{MultiCluster, MultiClusterStatus};
 use flagship_k8s_api::{
-    ConditionType, ConfigurationStatus, Drain, MULTICLUSTER_LABEL, MemberStatus, ObjectState, conditions,
+    ConditionType, ConfigurationStatus, MULTICLUSTER_LABEL, MemberStatus, ObjectState, conditions,
     owner_label,
 };
 use flagship_types::Role;
