@@ -68,6 +68,30 @@ groups:
         annotations:
           summary: The payload of fleet {{ $labels.callsign }} is not serving, and Flagship will not fail over because that would not help ({{ $labels.reason }}).
           runbook: docs/troubleshooting.md#flagshipbadrelease
+      # A restart or a switchover stops commits for less than a minute.
+      - alert: FlagshipDatabaseCommitsStopped
+        expr: |
+          group by (callsign) (
+            flagship_database_commit_wait_seconds > 60
+            and on (cluster, callsign, member) member:flagship_role:max{role="Leader"}
+            unless on (cluster, callsign, member) (flagship_database_commit_wait_seconds <= 60 or flagship_role{role="Leader"} == 0)
+          )
+        for: 1m
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
+        annotations:
+          summary: The database of fleet {{ $labels.callsign }} has been unable to commit for more than a minute.
+          runbook: docs/troubleshooting.md#flagshipdatabasecommitsstopped
+      - alert: FlagshipDatabaseStandbyAhead
+        expr: |
+          group by (callsign) (
+            member:flagship_condition:max{condition="DatabaseInSync", reason="StandbyAhead"}
+            unless on (cluster, callsign, member) flagship_condition{condition="DatabaseInSync", status="True"}
+          )
+        for: 2m
+        labels: {severity: critical, namespace: kube-vip-multi-cluster-system}
+        annotations:
+          summary: The standby database of fleet {{ $labels.callsign }} may have acknowledged commits that the primary lacks. Do not discard its data.
+          runbook: docs/troubleshooting.md#flagshipdatabasestandbyahead
       - alert: FlagshipHandoverStuck
         expr: group by (cluster, callsign, member) (member:flagship_role:max{role="Stopping"} or flagship_condition{reason="LeftBehind"})
         for: 5m
@@ -161,8 +185,22 @@ groups:
         annotations:
           summary: The database of fleet {{ $labels.callsign }} has no standby that is known to be in sync, so it may not fail over. With Strict durability, commits may hang.
           runbook: docs/troubleshooting.md#flagshipnostandbyinsync
+      - alert: FlagshipDatabaseMoveBlocked
+        expr: |
+          group by (callsign) (
+            member:flagship_condition:max{condition="DatabaseInSync", reason="MoveBlocked"}
+            unless on (cluster, callsign, member) flagship_condition{condition="DatabaseInSync", status="True"}
+          )
+        for: 5m
+        labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
+        annotations:
+          summary: The standby database of fleet {{ $labels.callsign }} cannot be promoted promptly, or the primary cannot archive its log. Planned moves are refused.
+          runbook: docs/troubleshooting.md#flagshipdatabasemoveblocked
+      # Its runbook discards the copy, so it stays silent while that copy may be the only complete one.
       - alert: FlagshipDatabaseDiverged
-        expr: group by (callsign, copy) (min by (cluster, callsign, member, copy) (flagship_database_role{role="Diverged"}) == 1)
+        expr: |
+          group by (callsign, copy) (min by (cluster, callsign, member, copy) (flagship_database_role{role="Diverged"}) == 1)
+          unless on (callsign) member:flagship_condition:max{condition="DatabaseInSync", reason="StandbyAhead"}
         for: 2m
         labels: {severity: warning, namespace: kube-vip-multi-cluster-system}
         annotations:

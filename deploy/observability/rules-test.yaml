@@ -467,3 +467,60 @@ tests:
       - eval_time: 4m
         expr: *firing
         exp_samples: []
+
+  - name: commits stay stopped, but not in a switchover, a restart, a lost cluster or a stale series
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_role{callsign="stopped", member="a", role="Leader"}', values: 1x9}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="stopped", member="a"}', values: 0 30 90 150 210 0x4}
+      - {series: 'flagship_role{callsign="restarts", member="a", role="Leader"}', values: 1x9}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="restarts", member="a"}', values: 0 40 35 44 0x5}
+      - {series: 'flagship_role{callsign="moved", member="a", role="Leader"}', values: 1 1 0x7}
+      - {series: 'flagship_role{callsign="moved", member="b", role="Leader"}', values: 0 0 1x7}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="moved", member="a"}', values: 0 65 _}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="moved", member="b"}', values: _ _ 20 0x6}
+      - {series: 'flagship_role{callsign="lost", member="a", role="Leader"}', values: _ 1 _}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="lost", member="a"}', values: _ 70 _}
+      - {series: 'flagship_role{callsign="resumed", member="a", role="Leader"}', values: 1x9}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="resumed", member="a", pod="old"}', values: 70 _}
+      - {series: 'flagship_database_commit_wait_seconds{callsign="resumed", member="a", pod="new"}', values: _ 0x8}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 3m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipDatabaseCommitsStopped", callsign="stopped"}', value: 1}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: []
+
+  - name: a standby stays slow to promote, one catches up, and a diverged one may be ahead
+    interval: 1m
+    input_series:
+      - *daemon
+      - *served
+      - {series: 'flagship_leader_info{callsign="paused"}', values: 1x9}
+      - {series: 'flagship_condition{callsign="paused", condition="DatabaseInSync", status="False", reason="MoveBlocked"}', values: 1x9}
+      - {series: 'flagship_leader_info{callsign="behind"}', values: 1x9}
+      - {series: 'flagship_condition{callsign="behind", condition="DatabaseInSync", status="False", reason="MoveBlocked"}', values: 1x2 _}
+      - {series: 'flagship_condition{callsign="behind", condition="DatabaseInSync", status="True", reason="StandbyInSync"}', values: _x3 1x6}
+      - {series: 'flagship_leader_info{callsign="ahead"}', values: 1x9}
+      - {series: 'flagship_condition{callsign="ahead", condition="DatabaseInSync", status="False", reason="StandbyAhead"}', values: 1x9}
+      - {series: 'flagship_database_role{callsign="ahead", member="a", copy="b", role="Diverged"}', values: 1x9}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 2m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipDatabaseStandbyAhead", callsign="ahead"}', value: 1}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="FlagshipDatabaseStandbyAhead", callsign="ahead"}', value: 1}
+          - {labels: '{alertname="FlagshipDatabaseMoveBlocked", callsign="paused"}', value: 1}
