@@ -112,6 +112,12 @@ impl Observer for TelemetryObserver {
         }
     }
 
+    fn database_commit_wait(&self, callsign: &Callsign, member: &MemberName, wait: Option<Duration>) {
+        if let Some(recorder) = self.recorder(callsign, member) {
+            recorder.database_commit_wait(wait);
+        }
+    }
+
     fn reconcile_error(&self, callsign: &Callsign, member: &MemberName) {
         if let Some(recorder) = self.recorder(callsign, member) {
             recorder.reconcile_error();

@@ -13,9 +13,9 @@ use prometheus_client::metrics::histogram::Histogram;
 use crate::database::DatabaseFigures;
 use crate::metric::{
     APPLY_DURATION, AUTHORITY_EXPIRY, AUTHORITY_LIFETIME, CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME,
-    DELETE_DURATION, ELECTIONS, EVENTS_LOST, FAILOVER_DURATION, GUARD_GUARDED_PODS, GUARD_PODS, HANDSHAKES,
-    LEAD_PHASE, LEADER_CHANGES, LEADER_SECONDS, LINK_RTT, PAUSES, PAYLOAD_OBJECTS, RECONCILE_ERRORS,
-    SPLIT_BRAIN_SECONDS, SPLITS, STORE_FAILURES,
+    DATABASE_COMMIT_WAIT, DELETE_DURATION, ELECTIONS, EVENTS_LOST, FAILOVER_DURATION, GUARD_GUARDED_PODS,
+    GUARD_PODS, HANDSHAKES, LEAD_PHASE, LEADER_CHANGES, LEADER_SECONDS, LINK_RTT, PAUSES, PAYLOAD_OBJECTS,
+    RECONCILE_ERRORS, SPLIT_BRAIN_SECONDS, SPLITS, STORE_FAILURES,
 };
 use crate::metric::{DURATION_BUCKETS, Metric, RTT_BUCKETS};
 use crate::page::Page;
@@ -109,6 +109,7 @@ struct Counts {
     /// Guarded pods, and all.
     guard: Option<(u64, u64)>,
     database: Option<DatabaseFigures>,
+    commit_wait: Option<Duration>,
 }
 
 /// The counts of one running member. Cheap to clone; what is recorded after its guard was dropped is not shown.
@@ -152,6 +153,7 @@ impl MemberRecorder {
             payload: 0,
             guard: None,
             database: None,
+            commit_wait: None,
         };
         Self {
             counts: Arc::new(Mutex::new(counts)),
@@ -194,7 +196,14 @@ impl MemberRecorder {
 
     /// The state of the database; `None`: this member manages none.
     pub fn database(&self, figures: Option<DatabaseFigures>) {
-        self.lock().database = figures;
+        let mut counts = self.lock();
+        counts.commit_wait.take_if(|_| figures.is_none());
+        counts.database = figures;
+    }
+
+    /// How long the leader's database has been unable to commit; `None`: this member does not lead.
+    pub fn database_commit_wait(&self, wait: Option<Duration>) {
+        self.lock().commit_wait = wait;
     }
 
     /// When the certificate in use expires; `None` if there is none.
@@ -320,6 +329,9 @@ impl MemberRecorder {
         }
         if let Some(database) = &counts.database {
             database.put(page, callsign, member);
+        }
+        if let Some(wait) = counts.commit_wait {
+            page.put(DATABASE_COMMIT_WAIT, &[callsign, member], wait.as_secs_f64());
         }
         page.put(FAILOVER_DURATION, &[callsign, member], &self.failovers);
         for phase in Phase::ALL {

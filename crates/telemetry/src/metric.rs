@@ -134,6 +134,7 @@ metrics! {
     DATABASE_ROLE = "database_role" Gauge None, &["callsign", "member", "copy", "role"], "1 for the role of each copy of the database (Primary, Standby, Empty, Halted, Diverged, Unrelated, Unknown) as seen by this member, 0 for the others. Absent without a database";
     DATABASE_IN_SYNC = "database_in_sync" Gauge None, COPY, "1 while the copy has every acknowledged commit, according to the configuration that this member has stored; it need not be running. Absent without a database";
     DATABASE_LAG = "database_lag" Gauge Some("bytes"), COPY, "How much of the primary's log the copy lacks. Reported only by the primary's member, while the copy streams";
+    DATABASE_COMMIT_WAIT = "database_commit_wait" Gauge Some("seconds"), MEMBER, "How long the leader's database has been unable to commit, or its oldest commit has waited; 0 while commits do not wait. Reported only by the leader";
     DATABASE_DURABILITY = "database_durability" Gauge None, &["callsign", "member", "durability"], "1 for the durability that applies while this member leads (Synchronous, Strict, Asynchronous), 0 for the others. Absent without a database";
     RECONCILE_ERRORS = "reconcile_errors" Counter None, MEMBER, "Number of reconcile operations for this member that failed and were retried";
     APPLY_DURATION = "payload_apply_duration" Histogram Some("seconds"), &["callsign", "member", "result"], "Time taken to apply the whole payload, by result: success, failure, or superseded (abandoned, for example because the leader changed)";

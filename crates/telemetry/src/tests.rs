@@ -197,6 +197,7 @@ async fn busy_member() -> (Telemetry, Fake, Running) {
     recorder.payload_objects(10);
     recorder.guarded_pods(Some((2, 3)));
     recorder.database(Some(database(Some(4096))));
+    recorder.database_commit_wait(Some(Duration::from_millis(12_500)));
     recorder.event(&NodeEvent::LinkUp(MemberName::new("sheffield").unwrap()));
     let time = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
     recorder.validity(
@@ -355,6 +356,11 @@ async fn database_series_end_with_the_stream_the_database_or_the_member() {
     assert_eq!(series(), [1, 1, 512]);
     member.recorder().database(Some(database(None)));
     assert_eq!(series(), [1, 0]);
+    let has_wait = || telemetry.metrics().unwrap().contains("flagship_database_commit_wait_seconds{");
+    for wait in [Some(Duration::ZERO), None, Some(Duration::from_secs(9))] {
+        member.recorder().database_commit_wait(wait);
+        assert_eq!(has_wait(), wait.is_some());
+    }
     member.recorder().database(None);
     assert!(!is_shown());
     member.recorder().database(Some(database(None)));
