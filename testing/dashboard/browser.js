@@ -144,6 +144,18 @@ function database() {
     app.database = status({ name: "west", role: "Diverged", inSync: false });
     await tab.shows(".member dd .bad", "Diverged, not in sync");
     await tab.audit("database-fleet");
+    const slow = status({ name: "west", role: "Standby", inSync: true, moveBlocked: "ReplayPaused" });
+    app.database = { ...slow, warnings: ["upgrade the operator"] };
+    await tab.shows(".member dd .warn", "Standby, in sync, slow to promote");
+    await tab.shows(".member .conditions", "Database: upgrade the operator");
+    app.database = status({ name: "west", role: "Diverged", inSync: false, mayBeAhead: true });
+    await tab.shows(".member dd .bad", "Diverged, may be ahead of the primary");
+    await tab.shows(".fleet-head", "Standby ahead");
+    const commitsStopped = { reason: "PrimaryDown", message: "the primary in east is down" };
+    app.database = { ...slow, warnings: ["upgrade the operator"], commitsStopped };
+    await tab.shows(".fleet-head", "Commits stopped");
+    await tab.shows(".problems li:first-child", "commits are stopped: the primary in east is down");
+    await tab.audit("database-stopped");
   });
 }
 

@@ -8,12 +8,20 @@ use crate::hints::for_cluster;
 
 /// How `flagship check` reads in a status after [`aim_at_cluster`].
 const CHECK: &str = "flagship check";
+/// The reason whose message advises to rewind or rebuild a copy of the database.
+pub(crate) const DIVERGED: &str = "Diverged";
 
 /// Makes the `kubectl` commands in a status address its cluster, and quotes those that the daemon only repeats.
 pub(crate) fn aim_at_cluster(status: &mut MultiClusterStatus, kubectl: &str) {
     let declared: Vec<String> = status.remedies.iter().map(|remedy| remedy.command.clone()).collect();
+    let database = status.database.iter_mut().flat_map(|database| {
+        let database = &mut **database;
+        let stopped = database.commits_stopped.iter_mut().map(|stopped| &mut stopped.message);
+        stopped.chain(&mut database.warnings)
+    });
     let texts = (status.conditions.iter_mut().map(|condition| &mut condition.message))
         .chain(status.history.iter_mut().map(|entry| &mut entry.message))
+        .chain(database)
         .chain(status.warnings.iter_mut().map(|warning| &mut warning.message))
         .chain(status.remedies.iter_mut().flat_map(|remedy| [&mut remedy.description, &mut remedy.command]));
     for text in texts {
@@ -27,6 +35,18 @@ pub(crate) fn warnings(status: &MultiClusterStatus) -> Vec<WarningStatus> {
         true => older_daemons::warnings(status),
         false => status.warnings.clone(),
     }
+}
+
+/// Whether this status says that a copy of the database may be the only complete one. Only the leader knows that, so the
+/// other member may still advise to discard it.
+pub(crate) fn reports_copy_ahead(status: &MultiClusterStatus) -> bool {
+    status.database.iter().flat_map(|database| &database.members).any(|copy| copy.may_be_ahead)
+}
+
+/// Whether a condition of this status advises to rewind or rebuild a copy. Ready repeats the warnings.
+pub(crate) fn advises_repair(status: &MultiClusterStatus, condition: &Condition) -> bool {
+    let repeats = |warning: &WarningStatus| warning.reason == DIVERGED && condition.type_ == "Ready";
+    condition.reason == DIVERGED || status.warnings.iter().any(repeats)
 }
 
 /// The condition's message without the advice to run `flagship check`, for a reader who is doing just that.

@@ -170,7 +170,20 @@ impl Cluster {
             }
         }
         let told = look(self, &objects).await;
+        for (object, lease) in objects.iter_mut().zip(&told) {
+            correct_skew(object, lease);
+        }
         Ok(objects.into_iter().zip(told).map(|(object, lease)| Member { object, lease }).collect())
+    }
+}
+
+/// Converts the times of stopped commits to this machine's clock, because they are shown as a countdown.
+fn correct_skew(object: &mut MultiCluster, lease: &Told) {
+    let stopped =
+        object.status.as_mut().and_then(|status| status.database.as_mut()?.commits_stopped.as_mut());
+    let Some((stopped, skew)) = stopped.zip(lease.skew) else { return };
+    for time in stopped.since.iter_mut().chain(&mut stopped.failover_at) {
+        time.0 = time.0.checked_sub(skew).unwrap_or(time.0);
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use flagship_k8s_api::internal::MultiCluster;
 use flagship_k8s_api::{lease_name, process_lease_of};
-use jiff::Timestamp;
 use jiff::fmt::rfc2822;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{ListParams, ObjectList};
 use kube::client::Body;
@@ -32,6 +32,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(1200);
 const MAX_LOOKS: usize = 3;
 /// Between these ages a Lease is taken as renewed without a second look. Below zero, as a Date has whole seconds.
 const FRESH_SECONDS: std::ops::RangeInclusive<f64> = -1.0..=1.5;
+/// A smaller difference between a renewal and this machine's clock may be only the age of the reading.
+const MIN_SKEW: SignedDuration = SignedDuration::from_secs(5);
 
 /// By namespace and name: a version, and when it was seen first.
 type Versions = BTreeMap<(String, String), (String, Instant)>;
@@ -73,11 +75,13 @@ pub(crate) struct Told {
     pub(crate) renewal: Renewal,
     /// Where its daemon keeps its Lease; `None`: not known.
     pub(crate) namespace: Option<String>,
+    /// How far its daemon's clock is ahead of this machine's, if a current renewal shows a difference.
+    pub(crate) skew: Option<SignedDuration>,
 }
 
 impl Told {
     pub(crate) fn nothing() -> Self {
-        Self { renewal: Renewal::Unknown, namespace: None }
+        Self { renewal: Renewal::Unknown, namespace: None, skew: None }
     }
 }
 
@@ -100,6 +104,9 @@ pub(crate) async fn look(cluster: &Cluster, objects: &[MultiCluster]) -> Vec<Tol
                 .iter()
                 .max_by_key(|reading| (Some(reading.holder.as_str()) == holder, reading.renewed));
             told.namespace = newest.map(|reading| reading.namespace.clone());
+            let renewed = newest.filter(|reading| reading.sign == Sign::Renewed).and_then(|one| one.renewed);
+            let skew = renewed.map(|renewed| renewed.duration_since(Timestamp::now()));
+            told.skew = skew.filter(|skew| skew.abs() >= MIN_SKEW);
             judge(&readings, holder, everywhere).map(|renewal| told.renewal = renewal).is_none()
         });
     }

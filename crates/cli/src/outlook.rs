@@ -78,14 +78,31 @@ pub(crate) fn outlook<'a>(
         return bleak(verdict, &anchor(&serving.reason));
     }
     let Heirs { mut fit, mut unfit } = heirs((leader, word), status);
-    // A drained member is no candidate for the leader, but becomes one if nobody else is left.
-    let is_reserve = |name: &str| {
-        fleet.members.iter().any(|one| {
-            one.member == name && one.drained.is_some() && one.ready == Some(true) && !one.daemon_down
-        }) && found(name).is_some_and(|(spec, _)| spec.candidate != Some(false) && !spec.suspend)
+    let is_ready = |name: &str| {
+        fleet.members.iter().any(|one| one.member == name && one.ready == Some(true) && !one.daemon_down)
+            && found(name).is_some_and(|(spec, _)| spec.candidate != Some(false) && !spec.suspend)
             && word.members.iter().any(|row| row.name == name && row.state == "Alive")
     };
-    fit.extend(unfit.extract_if(.., |one| is_reserve(&one.name)).map(|one| one.name));
+    // A drained member is no candidate for the leader, but becomes one if nobody else is left.
+    let is_reserve = |name: &str| {
+        is_ready(name) && fleet.members.iter().any(|one| one.member == name && one.drained.is_some())
+    };
+    // An obstacle in the database refuses a planned move, but no failover.
+    let is_blocked = |name: &str| {
+        fleet.database.as_ref().is_some_and(|database| {
+            database.is_in_sync(name) == Some(true) && database.obstacles().next().is_some()
+        }) && word.members.iter().any(|row| row.name == name && row.state == "Alive")
+    };
+    let can_lead = |name: &str| is_reserve(name) || (is_blocked(name) && is_ready(name));
+    fit.extend(unfit.extract_if(.., |one| can_lead(&one.name)).map(|one| one.name));
+    if let Some(Unfit { name, .. }) =
+        unfit.iter().find(|one| is_blocked(&one.name) && found(&one.name).is_none())
+    {
+        let verdict = format!(
+            "cannot tell whether {name} would take over: its cluster is unreachable or not in --context"
+        );
+        return bleak(verdict, "find its context: flagship status --discover");
+    }
     // The leader calls a member fit if a planned move would work, which needs less than a failover.
     if let Some(database) = &fleet.database {
         let is_in_sync = |name: &String| name != leader && database.is_in_sync(name) == Some(true);
@@ -145,7 +162,15 @@ pub(crate) fn outlook<'a>(
         ),
     };
     let successor = fit.first().filter(|_| remedy.is_none()).cloned();
-    Outlook { verdict: format!("if {leader} failed now, {what}"), remedy, is_manual: false, successor, unfit }
+    let delay = successor.as_ref().and_then(|name| fleet.database.as_ref()?.copy(name)?.delay());
+    let delay = delay.map(|why| format!(", but not promptly: {why}")).unwrap_or_default();
+    Outlook {
+        verdict: format!("if {leader} failed now, {what}{delay}"),
+        remedy,
+        is_manual: false,
+        successor,
+        unfit,
+    }
 }
 
 /// In mode Quorum only a member that fences is promoted beside such a payload (E120).

@@ -101,6 +101,17 @@ pub(crate) fn counted(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// `512 B`, `1.5 KiB`, `43.4 MiB`.
+pub(crate) fn bytes(count: i64) -> String {
+    let (mut amount, mut unit) = (count as f64, "B");
+    for larger in ["KiB", "MiB", "GiB", "TiB"] {
+        if amount >= 1024.0 {
+            (amount, unit) = (amount / 1024.0, larger);
+        }
+    }
+    format!("{} {unit}", (amount * 10.0).round() / 10.0)
+}
+
 /// Breaks `text` into lines of at most `width` columns, the first of which begins at column `first`, all others after
 /// `indent` blanks. A command has a line to itself, however long, so that it can be copied.
 pub(crate) fn wrap(text: &str, first: usize, indent: usize, width: usize) -> String {

@@ -39,6 +39,7 @@ pub(crate) fn check(objects: &[Located], hints: &Hints) -> Vec<Finding> {
 fn fleet(view: &FleetView, members: &[&Located]) -> Vec<Finding> {
     let said = |what: &str| format!("{}: {what}", view.callsign);
     let mut findings = vec![Finding::ok(Topic::Failover, said(mode(view, members)))];
+    findings.extend(super::commits::check(view));
     if let Some(alarm) = &view.payload_alarm {
         findings.push(Finding::fail(
             Topic::Failover,

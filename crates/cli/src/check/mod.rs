@@ -3,6 +3,7 @@
 mod cache;
 pub(crate) mod certificates;
 mod clocks;
+mod commits;
 mod daemon;
 mod database;
 mod failover;
@@ -87,7 +88,7 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
     let copies = take_refused_copies(&mut objects);
     let hints = Hints::new(&selected);
     findings.extend(by_fleet(&copies, &hints, |copies| {
-        copies.iter().flat_map(|copy| objects::state(copy, None)).collect()
+        copies.iter().flat_map(|copy| objects::state(copy, None, false)).collect()
     }));
     findings.extend(by_fleet(&objects, &hints, objects::check));
     findings.extend(by_fleet(&objects, &hints, |fleet| fleet.iter().filter_map(tracking::check).collect()));
@@ -108,7 +109,12 @@ async fn findings(args: &CheckArgs) -> Vec<Finding> {
         Box::pin(database::check(&reachable, &objects)),
     );
     findings.extend(links.into_iter().chain(rights.into_iter().flatten()).chain(preflights).chain(databases));
-    findings.extend(failover::check(&objects, &hints));
+    // The daemons also report the warnings about a database object that were just found by reading it.
+    let known: BTreeSet<String> = findings.iter().filter_map(|one| one.hint.clone()).collect();
+    let is_new = |one: &Finding| {
+        one.topic != Topic::Objects || one.hint.as_ref().is_none_or(|hint| !known.contains(hint))
+    };
+    findings.extend(failover::check(&objects, &hints).into_iter().filter(is_new));
     findings.into_iter().map(|finding| finding.completed(&hints)).collect()
 }
 

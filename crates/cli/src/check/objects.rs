@@ -103,7 +103,10 @@ pub(crate) fn check(objects: &[Located]) -> Vec<Finding> {
                 Finding::fail(Topic::Objects, format!("{}: {error}", object.name), correct(object))
             })),
         }
-        findings.extend(state(object, object.silence(objects)));
+        let fleet = objects.iter().filter(|other| other.fleet == object.fleet);
+        let has_copy_ahead =
+            fleet.filter_map(|one| one.object.status.as_ref()).any(advice::reports_copy_ahead);
+        findings.extend(state(object, object.silence(objects), has_copy_ahead));
     }
     for (callsign, members) in &fleets {
         findings.extend(names(callsign, members));
@@ -133,7 +136,8 @@ fn patch(object: &Located, spec: &Value) -> String {
     format!("{} --type merge -p {patch}", object.command("patch"))
 }
 
-pub(super) fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> {
+/// `has_copy_ahead` withholds the advice to discard a copy of the database.
+pub(super) fn state(object: &Located, silence: Option<Silence>, has_copy_ahead: bool) -> Vec<Finding> {
     let mut findings = match (&object.object.status, silence) {
         (None, _) => {
             let message = format!("{}: no daemon has written a status to its MultiCluster", object.name);
@@ -147,7 +151,7 @@ pub(super) fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> 
                 Cause::Lost { .. } | Cause::Stopped => Finding::fail(Topic::Objects, message, hint),
             }]
         }
-        (Some(status), None) => said(object, status),
+        (Some(status), None) => said(object, status, has_copy_ahead),
     };
     if let Err(error) = &object.payload {
         findings.push(Finding::fail(
@@ -160,7 +164,7 @@ pub(super) fn state(object: &Located, silence: Option<Silence>) -> Vec<Finding> 
 }
 
 /// What its daemon says is wrong, the cause first, each with its place in the manual.
-fn said(object: &Located, status: &MultiClusterStatus) -> Vec<Finding> {
+fn said(object: &Located, status: &MultiClusterStatus, has_copy_ahead: bool) -> Vec<Finding> {
     let is =
         |which, value: &str| conditions::get(&status.conditions, which).filter(|one| one.status == value);
     let apart = is(ConditionType::Joined, "False")
@@ -181,7 +185,9 @@ fn said(object: &Located, status: &MultiClusterStatus) -> Vec<Finding> {
         Some(Finding { level, ..Finding::warn(Topic::Objects, message, anchor(&condition.reason)) })
     });
     let warnings = is(ConditionType::Ready, "True").into_iter().flat_map(|ready| {
-        advice::warnings(status).into_iter().map(|warning| {
+        let mut warnings = advice::warnings(status);
+        warnings.retain(|warning| !(has_copy_ahead && warning.reason == advice::DIVERGED));
+        warnings.into_iter().map(|warning| {
             let message = format!("{}: {}: {}", object.name, warning.reason, warning.message);
             Finding::warn(Topic::Objects, message, anchor(&ready.reason))
         })

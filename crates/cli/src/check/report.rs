@@ -29,6 +29,8 @@ pub(crate) enum Level {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Topic {
+    /// A database that cannot commit. It is shown before the verdict.
+    Commits,
     /// Whether the clusters can be asked.
     Clusters,
     /// Whether the objects of a fleet agree.
@@ -50,6 +52,7 @@ pub(crate) enum Topic {
 impl Topic {
     fn as_str(self) -> &'static str {
         match self {
+            Self::Commits => "commits",
             Self::Clusters => "clusters",
             Self::Objects => "objects",
             Self::Certificates => "certificates",
@@ -152,7 +155,9 @@ impl Report {
     /// The warnings and failures, grouped by remedy. A group takes the place of its first finding.
     fn problems(&self) -> Vec<Vec<&Finding>> {
         let (mut groups, mut places) = (Vec::<Vec<&Finding>>::new(), HashMap::new());
-        for finding in self.findings.iter().filter(|one| one.level != Level::Ok) {
+        for finding in
+            self.findings.iter().filter(|one| one.level != Level::Ok && one.topic != Topic::Commits)
+        {
             let place = *places.entry(finding.remedy_key()).or_insert(groups.len());
             match groups.get_mut(place) {
                 Some(group) => group.push(finding),
@@ -171,7 +176,17 @@ impl Report {
             true => "a planned move should succeed, but a failover needs force-lead",
             false => "a failover should succeed, with warnings",
         };
-        self.render_with(style, ["a failover should succeed", warned, "a failover may fail"])
+        let failed =
+            match self.findings.iter().any(|one| one.level == Level::Fail && one.topic != Topic::Commits) {
+                true => "a failover may fail",
+                false => "the database needs attention",
+            };
+        let stopped = self.findings.iter().filter(|one| one.topic == Topic::Commits).map(|one| {
+            let (tone, mark) =
+                if one.level == Level::Fail { (Tone::Bad, "!! ") } else { (Tone::Warning, "") };
+            style.paint(tone, &wrap(&format!("{mark}{}", one.message), 0, 3, style.width)) + "\n"
+        });
+        stopped.chain([self.render_with(style, ["a failover should succeed", warned, failed])]).collect()
     }
 
     /// With these verdicts for a report that is clean, has warnings, or has failures.

@@ -15,7 +15,7 @@ use crate::hints::Hints;
 use crate::operator::explain::why;
 use crate::operator::history::{Entry, entries};
 use crate::operator::scene::Found;
-use crate::status::view::FleetView;
+use crate::status::view::{CopyView, DatabaseView, FleetView};
 
 #[derive(Serialize)]
 pub(super) struct Detail {
@@ -59,6 +59,13 @@ struct DatabaseCopy {
     /// `None` without a current status from the leader: a standby may have missed its removal from the set.
     in_sync: Option<bool>,
     lag_bytes: Option<i64>,
+    /// Why its promotion would take longer than usual.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delay: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    may_be_ahead: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<Text>,
 }
 
 #[derive(Serialize)]
@@ -119,8 +126,10 @@ impl Detail {
             .collect();
         let leader = fleet.leader().and_then(|leader| found.iter().find(|one| one.name == leader.one.member));
         let history = entries(&found, &hints, false);
-        let explained =
-            fleet.seats.iter().zip(&found).map(|(seat, one)| member(fleet, seat, &why(one, leader), &hints));
+        let has_copy_ahead =
+            fleet.view.and_then(|view| view.database.as_ref()).and_then(DatabaseView::ahead).is_some();
+        let explained = (fleet.seats.iter().zip(&found))
+            .map(|(seat, one)| member(fleet, seat, &why(one, leader, has_copy_ahead), &hints));
         let failover = &verdict.failover;
         let is_in_outlook =
             |problem: &&String| **problem == failover.verdict || failover.reasons.contains(problem);
@@ -171,7 +180,7 @@ fn member(fleet: &Fleet<'_>, seat: &Seat<'_>, why: &str, hints: &Hints) -> Membe
     Member {
         rank: seat.one.object.spec.rank,
         guard: seat.member.and_then(|member| member.guard),
-        database: database_copy(fleet, seat),
+        database: database_copy(fleet, seat, hints),
         why: seat.member.map(|_| Text::new(why, hints)),
         stale: is_stale(seat),
         conditions: conditions.collect(),
@@ -188,22 +197,30 @@ fn is_stale(seat: &Seat<'_>) -> bool {
 }
 
 /// The leader's account comes first, because it decides who is in sync and measures the lag.
-fn database_copy(fleet: &Fleet<'_>, seat: &Seat<'_>) -> Option<DatabaseCopy> {
-    let according_to =
-        |source: &Seat<'_>| copies(source)?.iter().find(|copy| copy.name == seat.one.member).cloned();
+fn database_copy(fleet: &Fleet<'_>, seat: &Seat<'_>, hints: &Hints) -> Option<DatabaseCopy> {
+    let name = &seat.one.member;
+    let according_to = |source: &Seat<'_>| copies(source)?.iter().find(|copy| copy.name == *name).cloned();
     let leader = fleet.leader();
-    if let Some(copy) = leader.as_ref().and_then(according_to) {
-        return Some(DatabaseCopy {
-            role: copy.role,
-            in_sync: Some(copy.in_sync),
-            lag_bytes: copy.lag_bytes,
-        });
-    }
-    seat.status()?.database.is_some().then(|| DatabaseCopy {
-        role: according_to(seat).map_or_else(|| DatabaseRole::Unknown.as_str().into(), |copy| copy.role),
-        // A leader that has read its database lists every copy that is in sync.
-        in_sync: leader.as_ref().and_then(copies).map(|_| false),
-        lag_bytes: None,
+    let (role, in_sync, lag_bytes) = match leader.as_ref().and_then(according_to) {
+        Some(copy) => (copy.role, Some(copy.in_sync), copy.lag_bytes),
+        None => {
+            seat.status()?.database.as_ref()?;
+            let role =
+                according_to(seat).map_or_else(|| DatabaseRole::Unknown.as_str().into(), |copy| copy.role);
+            // A leader that has read its database lists every copy that is in sync.
+            (role, leader.as_ref().and_then(copies).map(|_| false), None)
+        }
+    };
+    let database = fleet.view.and_then(|view| view.database.as_ref());
+    let copy = database.and_then(|database| database.copy(name));
+    let warnings = database.iter().flat_map(|database| &database.warnings).filter(|one| one.member == *name);
+    Some(DatabaseCopy {
+        role,
+        in_sync,
+        lag_bytes,
+        delay: copy.and_then(CopyView::delay),
+        may_be_ahead: copy.is_some_and(|copy| copy.may_be_ahead),
+        warnings: warnings.map(|warning| Text::new(&warning.message, hints)).collect(),
     })
 }
 

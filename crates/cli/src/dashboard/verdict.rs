@@ -12,7 +12,7 @@ use super::estate::{Estate, Fleet, Seat};
 use super::poll::age;
 use crate::liveness::Renewal;
 use crate::outlook::outlook;
-use crate::status::view::{FleetView, MemberView};
+use crate::status::view::{DatabaseView, FleetView, MemberView};
 
 /// After this, or the fleet's own worst case if that is longer, a missing leader is an outage and no longer a failover.
 const ELECTION: Duration = Duration::from_secs(60);
@@ -26,8 +26,10 @@ pub(super) enum State {
     Split,
     RunsTwice,
     NoLeader,
+    CommitsStopped,
     NotServing,
     MayRunTwice,
+    StandbyAhead,
     FailingOver,
     Stopping,
     Starting,
@@ -91,20 +93,25 @@ pub(super) fn verdict(estate: &Estate, fleet: &Fleet<'_>) -> Verdict {
         .collect();
     let mut failover = failover(fleet, view, &doubts, &blind_spots);
     let certificates = certificate_warnings(fleet);
+    let ahead = view.database.as_ref().and_then(DatabaseView::ahead);
     let state = match outage(fleet, view, estate.now) {
         Some(state) => state,
+        None if ahead.is_some() => State::StandbyAhead,
         None if fleet.leader().and_then(|leader| leader.member).is_none_or(is_unverified) => State::Unknown,
         None if failover.possible.is_none() => State::FailoverUnknown,
         None if view.pause.is_some() => State::Paused,
         None if failover.possible == Some(false) => State::NoFailover,
-        None if view.has_trouble() || !blind_spots.is_empty() => State::Degraded,
+        None if view.has_trouble() || view.commits_stopped().is_some() || !blind_spots.is_empty() => {
+            State::Degraded
+        }
         None if !certificates.is_empty() => State::Certificate,
         None => State::Healthy,
     };
     if state == State::FailingOver && view.leaders.is_empty() {
         failover = Failover::unknown("a failover is in progress".into());
     }
-    let mut problems = Vec::new();
+    let stopped = view.commits_stopped().map(|stopped| stopped.message.clone());
+    let mut problems: Vec<String> = stopped.into_iter().chain(ahead).collect();
     match state {
         State::NoFailover => {
             problems.extend(failover.reasons.iter().cloned());
@@ -204,6 +211,9 @@ fn outage(fleet: &Fleet<'_>, view: &FleetView, now: Timestamp) -> Option<State> 
             () => State::NoLeader,
         });
     };
+    if view.commits_stopped().is_some_and(|stopped| stopped.alarm && stopped.certain) {
+        return Some(State::CommitsStopped);
+    }
     view.payload_alarm.as_ref()?;
     let status = leader.status()?;
     Some(if is_starting(&leader, now) {

@@ -5,45 +5,43 @@ use flagship_k8s_api::{ConditionType, conditions};
 use super::args::ExplainArgs;
 use super::scene::{Found, Scene};
 use crate::exit::{Exit, Stop};
-use crate::guard;
 use crate::outlook::{Outlook, outlook};
+use crate::status::view::DatabaseView;
+use crate::{advice, guard};
 
 pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
     let scene = Scene::look(&args.fleet.clusters, args.fleet.fleet.as_ref()).await?;
     if let Some(alarm) = &scene.view.payload_alarm {
         scene.say(&format!("!! {alarm}"))?;
     }
+    let ahead = scene.view.database.as_ref().and_then(DatabaseView::ahead);
+    if let Some(alarm) = &ahead {
+        scene.say(&format!("!! {alarm}"))?;
+    }
     for one in &scene.found {
-        scene.say(&format!("{}: {}", one.name, why(one, scene.leader().ok())))?;
+        scene.say(&format!("{}: {}", one.name, why(one, scene.leader().ok(), ahead.is_some())))?;
     }
     for (context, reason) in &scene.unreachable {
         scene.say(&format!("{context}: UNREACHABLE: {reason}"))?;
     }
+    let Outlook { verdict, remedy, unfit, successor, .. } =
+        outlook(&scene.view, |name| scene.find(name).map(|one| (&one.spec, &one.status)));
     if let Some(database) = &scene.view.database {
-        let leader = scene.view.leaders.first().map(|leader| &leader.member).or(scene.view.followed.as_ref());
-        for member in
-            database.members.iter().map(|copy| &copy.member).filter(|member| Some(*member) != leader)
-        {
-            let forced = if database.is_in_sync(member) == Some(true) { "" } else { "forced " };
-            scene.say(&format!(
-                "Database {}: a {forced}failover to {member} now {}",
-                database.name,
-                database.loss(member)
-            ))?;
-        }
+        explain_database(&scene, database, successor.as_deref())?;
     }
     for caveat in scene.view.caveats() {
         scene.say(&format!("warning: {caveat}"))?;
     }
-    let Outlook { verdict, remedy, unfit, .. } =
-        outlook(&scene.view, |name| scene.find(name).map(|one| (&one.spec, &one.status)));
-    let sound = remedy.is_none() && scene.view.payload_alarm.is_none();
-    let alarm = scene
-        .view
-        .payload_alarm
-        .as_ref()
-        .map(|_| "the payload needs attention (see the first line)".to_owned());
+    let has_database_alarm = scene.view.commits_alarm().is_some() || ahead.is_some();
+    let alarm = match (has_database_alarm, scene.view.payload_alarm.is_some()) {
+        (true, true) => Some("the database and the payload need"),
+        (true, false) => Some("the database needs"),
+        (false, true) => Some("the payload needs"),
+        (false, false) => None,
+    };
+    let sound = remedy.is_none() && alarm.is_none();
     let clauses: Vec<String> = alarm
+        .map(|needs| format!("{needs} attention (see the first lines)"))
         .into_iter()
         .chain([verdict])
         .chain(unfit.into_iter().map(|one| one.seen))
@@ -58,8 +56,31 @@ pub(crate) async fn run(args: &ExplainArgs) -> Result<Exit, Stop> {
     })
 }
 
-/// Why this member leads, or does not.
-pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
+/// What a failover to each copy would lose. It promises no failover that the verdict denies.
+fn explain_database(scene: &Scene, database: &DatabaseView, successor: Option<&str>) -> Result<(), Stop> {
+    let leader = scene.view.leaders.first().map(|leader| &leader.member).or(scene.view.followed.as_ref());
+    for copy in &database.members {
+        let member = &copy.member;
+        let loss = match copy.in_sync {
+            _ if Some(member) == leader => None,
+            Some(true) if copy.move_blocked.is_some() => None,
+            Some(true) if successor == Some(member.as_str()) => {
+                Some(format!("a failover to {member} now {}", database.loss(member)))
+            }
+            Some(true) => Some(format!(
+                "{member} has every acknowledged commit, but is not known to be able to take over"
+            )),
+            _ => Some(format!("a forced failover to {member} now {}", database.loss(member))),
+        };
+        for line in loss.into_iter().chain(copy.obstacle()) {
+            scene.say(&format!("Database {}: {line}", database.name))?;
+        }
+    }
+    database.warnings.iter().try_for_each(|warning| scene.say(&format!("warning: {warning}")))
+}
+
+/// Why this member leads, or does not. `has_copy_ahead` withholds the advice to discard a copy of the database.
+pub(crate) fn why(one: &Found, leader: Option<&Found>, has_copy_ahead: bool) -> String {
     if !one.alive {
         return "its daemon appears to be down, so its status is stale".into();
     }
@@ -100,6 +121,7 @@ pub(crate) fn why(one: &Found, leader: Option<&Found>) -> String {
         conditions::get(&status.conditions, which).filter(|one| status.leading || one.status != "True");
     because.extend(guarded.map(|guarded| guarded.message.clone()));
     let database = conditions::get(&status.conditions, ConditionType::DatabaseInSync);
+    let database = database.filter(|one| !(has_copy_ahead && advice::advises_repair(status, one)));
     because.extend(database.filter(|one| one.status != "True").map(|one| one.message.clone()));
     if one.spec.candidate == Some(false) {
         because.push("it cannot lead because spec.candidate is false".into());
@@ -203,7 +225,7 @@ mod tests {
         one.status = MultiClusterStatus::default();
         one.spec.candidate = Some(false);
         one.spec.suspend = true;
-        let said = why(&one, None);
+        let said = why(&one, None, false);
         assert!(said.contains("spec.candidate is false") && said.contains("spec.suspend is true"), "{said}");
         let condition = |status: &str, reason: &str, message: &str| Condition {
             type_: ConditionType::ConfigInForce.as_str().into(),
@@ -217,11 +239,11 @@ mod tests {
             [("False", "VotersRefused"), ("True", "NotStoredByAll"), ("True", "EvenVoters")]
         {
             one.status.conditions = vec![condition(status, reason, "the witness")];
-            assert!(why(&one, None).contains("the witness"), "{reason}");
+            assert!(why(&one, None, false).contains("the witness"), "{reason}");
         }
         one.status.conditions = vec![condition("True", "Equal", "all is as it should be")];
-        assert!(!why(&one, None).contains("all is as"), "that is no news");
+        assert!(!why(&one, None, false).contains("all is as"), "that is no news");
         one.alive = false;
-        assert!(why(&one, None).contains("appears to be down"));
+        assert!(why(&one, None, false).contains("appears to be down"));
     }
 }

@@ -12,7 +12,7 @@ use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::liveness::age;
 use crate::out::print;
-use crate::style::{Cell, Style, table};
+use crate::style::{Cell, Style, printable, table};
 
 /// One thing that happened. The shape of `-o json` and `-o yaml`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -38,7 +38,12 @@ pub(crate) struct Entry {
 }
 
 pub(crate) async fn run(args: &HistoryArgs) -> Result<Exit, Stop> {
-    let scene = Scene::look(&args.fleet.clusters, args.fleet.fleet.as_ref()).await?;
+    let scene = Scene::read(&args.fleet.clusters, args.fleet.fleet.as_ref()).await?;
+    match (scene.view.commits_stopped().map(|stopped| stopped.line(None)), args.output) {
+        (Some(line), Output::Table | Output::Wide) => scene.say(&line)?,
+        (Some(line), Output::Json | Output::Yaml) => eprintln!("{}", printable(&scene.hints.complete(&line))),
+        (None, _) => {}
+    }
     let entries = entries(&scene.found, &scene.hints, args.leads);
     let broken =
         |error: &dyn std::fmt::Display| Stop::failure(format!("cannot serialize the history: {error}"));

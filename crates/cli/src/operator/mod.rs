@@ -9,6 +9,7 @@ pub(crate) mod explain;
 pub(crate) mod force;
 pub(crate) mod history;
 pub(crate) mod pause;
+mod primary;
 pub(crate) mod repair;
 pub(crate) mod scene;
 pub(crate) mod survey;

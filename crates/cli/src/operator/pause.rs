@@ -49,7 +49,7 @@ pub(crate) async fn resume(args: &ResumeArgs) -> Result<Exit, Stop> {
 }
 
 async fn survey(choice: &FleetChoice) -> Result<Survey, Stop> {
-    let mut survey = Survey::of(&choice.clusters.whole()).await;
+    let mut survey = Survey::look(&choice.clusters.whole()).await?;
     // Objects without a callsign are no fleet.
     survey.scenes.retain(|scene| !scene.view.callsign.is_empty());
     if survey.scenes.is_empty() { Err(not_found(None, &survey.unreachable)) } else { Ok(survey) }

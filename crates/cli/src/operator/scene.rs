@@ -51,7 +51,17 @@ pub(crate) struct Scene {
 }
 
 impl Scene {
+    /// Reads the fleet, and says so first if its database cannot commit.
     pub(crate) async fn look(args: &ClusterArgs, fleet: Option<&Callsign>) -> Result<Self, Stop> {
+        let scene = Self::read(args, fleet).await?;
+        if let Some(stopped) = scene.view.commits_stopped() {
+            scene.say(&stopped.line(None))?;
+        }
+        Ok(scene)
+    }
+
+    /// Prints nothing, for a command whose output is for a program.
+    pub(super) async fn read(args: &ClusterArgs, fleet: Option<&Callsign>) -> Result<Self, Stop> {
         let args = args.of_fleet(fleet);
         let Survey { mut scenes, unreachable, .. } = Survey::of(&args).await;
         if scenes.len() > 1 {

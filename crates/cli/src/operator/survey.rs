@@ -48,6 +48,17 @@ impl Survey {
         }
         Self { scenes: scenes.into_values().collect(), unreachable, hints }
     }
+
+    /// Reads all fleets, and first names those whose database cannot commit.
+    pub(super) async fn look(args: &ClusterArgs) -> Result<Self, Stop> {
+        let survey = Self::of(args).await;
+        for scene in &survey.scenes {
+            if let Some(stopped) = scene.view.commits_stopped() {
+                scene.say(&stopped.line(Some(&scene.view.callsign)))?;
+            }
+        }
+        Ok(survey)
+    }
 }
 
 /// The fleets for which a command failed, with the causes.

@@ -9,6 +9,7 @@ use flagship_k8s_api::{
 use flagship_types::{MemberName, format_duration};
 
 use super::args::SwitchoverArgs;
+use super::primary::{Awaited, UNCONFIRMED};
 use super::scene::{Found, POLL, Scene, order};
 use crate::exit::{Exit, Stop};
 use crate::heirs::{Unfit, heirs, trouble};
@@ -44,7 +45,7 @@ pub(crate) async fn run(args: &SwitchoverArgs) -> Result<Exit, Stop> {
         return Ok(Exit::Success);
     }
     let status = follow(&scene, leader, &target, began, args.timeout).await?;
-    finish(&target, status.as_ref())
+    finish(leader, &target, status.as_ref())
 }
 
 /// Requests a switchover. The leader knows who cannot take over, and each of those members why, so a refusal has both.
@@ -216,7 +217,7 @@ impl Progress {
     }
 }
 
-/// Shows the steps of a move until it is over. Returns the new leader's status, if its cluster can be asked.
+/// Shows the steps of a move until it is over, and a database's new primary will stay up. Returns the new leader's status, if its cluster can be asked.
 pub(super) async fn follow(
     scene: &Scene,
     leader: &Found,
@@ -226,6 +227,8 @@ pub(super) async fn follow(
 ) -> Result<Option<MultiClusterStatus>, Stop> {
     let new = scene.find(target);
     let mut progress = Progress::default();
+    let mut awaited = None;
+    let show = |at: Duration, what: &str| print(&format!("{:>8.1}s  {what}\n", at.as_secs_f64()));
     loop {
         let (old, now) = match new {
             Some(new) => {
@@ -236,16 +239,26 @@ pub(super) async fn follow(
         };
         let sight = Sight { old: old.as_ref(), new: now.as_ref() };
         for (step, at) in progress.note(sight, target, began.elapsed()) {
-            print(&format!("{:>8.1}s  {}\n", at.as_secs_f64(), step.says(&leader.name, target)))?;
+            show(at, &step.says(&leader.name, target))?;
         }
-        if progress.is_over(new.is_some()) {
-            return Ok(now);
+        // The status that shows the database, once the target leads.
+        let (source, last) =
+            if new.is_some() { (sight.new, Step::Ready) } else { (sight.old, Step::Elected) };
+        if let Some(status) = source.filter(|_| sight.has(Step::Elected, target) || sight.has(last, target)) {
+            let before = std::mem::replace(&mut awaited, Awaited::of(target, status));
+            match awaited {
+                Some(what) if awaited != before => {
+                    show(began.elapsed(), &format!("waiting for {}", what.says(target)))?;
+                }
+                None if progress.is_over(new.is_some()) && sight.has(last, target) => return Ok(now),
+                _ => {}
+            }
         }
         if let Some(failure) = sight.failure((&leader.name, &leader.status), target) {
             return Err(Stop::failure(failure));
         }
         if began.elapsed() >= timeout {
-            return Err(late(leader, target, timeout, sight));
+            return Err(late(leader, target, timeout, sight, awaited));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -265,11 +278,13 @@ pub(super) fn lead_of(status: &MultiClusterStatus) -> Option<&HistoryEntry> {
     status.history.iter().rev().find(|entry| entry.phases.is_some() && Some(entry.term) == status.held_term)
 }
 
-fn finish(target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Stop> {
+fn finish(old: &Found, target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Stop> {
     let Some(status) = status else {
-        print(&format!(
-            "{target} is the leader; to also wait for its payload to become ready, add its cluster to --context\n"
-        ))?;
+        let caveat = match old.status.database {
+            Some(_) => UNCONFIRMED,
+            None => "to also wait for its payload to become ready, add its cluster to --context",
+        };
+        print(&format!("{target} is the leader; {caveat}\n"))?;
         return Ok(Exit::Success);
     };
     if let Some(lead) = lead_of(status) {
@@ -287,16 +302,19 @@ fn finish(target: &str, status: Option<&MultiClusterStatus>) -> Result<Exit, Sto
     Ok(Exit::Success)
 }
 
-fn late(leader: &Found, target: &str, timeout: Duration, sight: Sight<'_>) -> Stop {
+fn late(leader: &Found, target: &str, timeout: Duration, sight: Sight<'_>, awaited: Option<Awaited>) -> Stop {
     let (name, status) = match sight.new.filter(|new| new.leading) {
         Some(new) => (target, Some(new)),
         None => (leader.name.as_str(), sight.old),
     };
     let ready = status.and_then(|status| conditions::get(&status.conditions, ConditionType::Ready));
-    let says = ready.map(|ready| format!(". {name} reports: {}", ready.message)).unwrap_or_default();
+    let stopped = status.and_then(|status| status.database.as_ref()?.commits_stopped.as_ref());
+    let says = stopped.map(|stopped| &stopped.message).or(ready.map(|ready| &ready.message));
+    let says = says.map(|says| format!(". {name} reports: {says}")).unwrap_or_default();
+    let goal =
+        awaited.map_or_else(|| format!("{target} to lead with a ready payload"), |what| what.says(target));
     Stop::failure(format!(
-        "timed out after {} waiting for {target} to lead with a ready payload; the switchover \
-         continues{says}. Watch it: flagship status -w",
+        "timed out after {} waiting for {goal}; the switchover continues{says}. Watch it: flagship status -w",
         format_duration(timeout)
     ))
 }

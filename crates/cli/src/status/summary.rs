@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::table::{is_alive, unreachable};
+use super::table::{is_alive, stopped_commits, unreachable};
 use super::view::{FleetView, MemberView, StatusView};
 use crate::style::{Cell, Style, Tone, counted, printable, table};
 
@@ -12,14 +12,14 @@ const NARROWEST: usize = 30;
 
 pub(super) fn render(view: &StatusView, style: Style) -> String {
     let mut fleets: Vec<_> = view.fleets.iter().map(|fleet| (fleet, fleet.problem())).collect();
-    fleets.sort_by_key(|(fleet, problem)| (fleet.payload_alarm.is_none(), problem.is_none()));
+    fleets.sort_by_key(|(fleet, problem)| (!fleet.has_outage(), problem.is_none()));
     let mut rows: Vec<Vec<Cell>> = fleets.iter().map(|(fleet, _)| row(fleet)).collect();
     let width = |column: usize| {
         rows.iter().map(|row| row[column].text.chars().count()).fold(HEAD[column].len(), usize::max) + 2
     };
     let left = style.width.saturating_sub((0..HEAD.len() - 1).map(width).sum()).max(NARROWEST);
     for (row, (fleet, problem)) in rows.iter_mut().zip(&fleets) {
-        let tone = if fleet.payload_alarm.is_some() { Tone::Bad } else { Tone::Warning };
+        let tone = if fleet.has_outage() { Tone::Bad } else { Tone::Warning };
         row.push(problem.as_ref().map_or_else(|| "-".into(), |problem| Cell::new(tone, cut(problem, left))));
     }
     let troubled = fleets.iter().filter(|(_, problem)| problem.is_some()).count();
@@ -27,7 +27,7 @@ pub(super) fn render(view: &StatusView, style: Style) -> String {
         "{}, {troubled} with problems. For details, use --fleet FLEET or -o wide\n",
         counted(fleets.len(), "fleet")
     );
-    [unreachable(view, style), table(style, &HEAD, &rows, &[]), total].concat()
+    [stopped_commits(view, style), unreachable(view, style), table(style, &HEAD, &rows, &[]), total].concat()
 }
 
 /// All columns but the problem.

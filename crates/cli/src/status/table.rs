@@ -1,5 +1,5 @@
-//! The table of `flagship status`: a payload that does not run once before all else, who leads at the head of each fleet,
-//! what is wrong right under its members.
+//! The table of `flagship status`: stopped commits and a payload that does not run once before all else, who leads at the
+//! head of each fleet, what is wrong right under its members.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::view::{ConditionView, DatabaseView, FleetView, HistoryView, LedLastView, MemberView, StatusView};
 use crate::args::ClusterArgs;
 use crate::liveness::age;
-use crate::style::{Cell, INDENT, Style, Tone, beside, counted, printable, table, wrap};
+use crate::style::{Cell, INDENT, Style, Tone, beside, bytes, counted, printable, table, wrap};
 
 /// What a narrow terminal does without, the least needed first.
 const SPARE: [&str; 4] = ["API", "ADDRESS", "CONTEXT", "RANK"];
@@ -20,7 +20,17 @@ pub(crate) fn render(view: &StatusView, now: Timestamp, wide: bool, style: Style
     let payloads = view.fleets.iter().filter_map(|fleet| {
         Some(alarm(&format!("{}: {}", fleet.callsign, fleet.payload_alarm.as_ref()?), style))
     });
-    [payloads.collect(), unreachable(view, style), blocks.join("\n")].concat()
+    [stopped_commits(view, style), payloads.collect(), unreachable(view, style), blocks.join("\n")].concat()
+}
+
+/// A line for each fleet whose database cannot commit.
+pub(super) fn stopped_commits(view: &StatusView, style: Style) -> String {
+    let lines = view.fleets.iter().filter_map(|fleet| {
+        let stopped = fleet.commits_stopped()?;
+        let tone = if stopped.alarm { Tone::Bad } else { Tone::Warning };
+        Some(style.paint(tone, &wrap(&stopped.line(Some(&fleet.callsign)), 0, 3, style.width)) + "\n")
+    });
+    lines.collect()
 }
 
 pub(super) fn unreachable(view: &StatusView, style: Style) -> String {
@@ -84,18 +94,24 @@ fn block(fleet: &FleetView, now: Timestamp, wide: bool, style: Style) -> String 
 fn database(view: &DatabaseView, style: Style) -> String {
     let rows = view.members.iter().map(|copy| {
         let in_sync = match copy.in_sync {
+            _ if copy.may_be_ahead => Cell::new(Tone::Bad, "may be ahead"),
+            Some(true) if copy.delay().is_some() => Cell::new(Tone::Warning, "yes, but slow to promote"),
             Some(true) => Cell::new(Tone::Good, "yes"),
             Some(false) => Cell::new(Tone::Warning, "no"),
             None => Cell::new(Tone::Warning, "unknown"),
         };
-        let lag = copy.lag_bytes.map_or_else(|| "-".into(), |bytes| format!("{bytes} B"));
+        let lag = copy.lag_bytes.map_or_else(|| "-".into(), bytes);
         vec![" ".into(), copy.member.clone().into(), copy.role.clone().into(), in_sync, lag.into()]
     });
     let title =
         format!("Database {} ({:?}), as reported by {}", view.name, view.durability, view.reported_by);
+    let notes = view.obstacles().chain(view.warnings.iter().map(ToString::to_string)).map(|note| {
+        style.paint(Tone::Warning, &format!("  warning: {}", wrap(&note, 11, INDENT, style.width))) + "\n"
+    });
     printable(&title)
         + "\n"
         + &table(style, &["", "MEMBER", "ROLE", "IN SYNC", "LAG"], &rows.collect::<Vec<_>>(), &[])
+        + &notes.collect::<String>()
 }
 
 /// What is wrong with a member. Several conditions often say one thing: it is printed once, under all their names.

@@ -1,5 +1,6 @@
 //! What `flagship status` shows, as a shape.
 
+mod commits;
 mod compose;
 mod database;
 mod payload;
@@ -17,8 +18,9 @@ use crate::hints::Hints;
 use crate::liveness::Renewal;
 use crate::workloads::Workloads;
 
+pub(crate) use commits::CommitsStopped;
 use compose::MILD;
-pub(crate) use database::DatabaseView;
+pub(crate) use database::{CopyView, DatabaseView, STANDBY_AHEAD};
 
 /// What a cluster answered.
 pub(crate) struct Answer {
@@ -51,7 +53,9 @@ impl StatusView {
             let hints = hints.of_fleet(several.then_some(&fleet.callsign));
             let conditions = fleet.members.iter_mut().flat_map(|member| &mut member.conditions);
             let history = fleet.history.iter_mut().map(|entry| &mut entry.message);
-            for message in conditions.map(|one| &mut one.message).chain(history).chain(&mut fleet.alarms) {
+            let database = fleet.database.iter_mut().flat_map(DatabaseView::messages);
+            let messages = conditions.map(|one| &mut one.message).chain(history).chain(database);
+            for message in messages.chain(&mut fleet.alarms) {
                 *message = hints.complete(message);
             }
         }
@@ -108,6 +112,21 @@ impl FleetView {
         self.members.iter().filter_map(|member| member.unverified.as_ref())
     }
 
+    /// Set while its database cannot commit, or may be unable to.
+    pub(crate) fn commits_stopped(&self) -> Option<&CommitsStopped> {
+        self.database.as_ref()?.commits_stopped.as_ref()
+    }
+
+    /// The sentence on stopped commits, unless they stopped for a move that is going well.
+    pub(crate) fn commits_alarm(&self) -> Option<&String> {
+        self.commits_stopped().filter(|stopped| stopped.alarm).map(|stopped| &stopped.message)
+    }
+
+    /// Whether the payload does not serve exactly once, or the database cannot commit.
+    pub(crate) fn has_outage(&self) -> bool {
+        self.payload_alarm.is_some() || self.commits_alarm().is_some()
+    }
+
     /// Whether anything that is shown needs attention.
     pub(crate) fn has_trouble(&self) -> bool {
         self.problem().is_some()
@@ -132,9 +151,10 @@ impl FleetView {
             }
             None => members().find_map(failing).map_or("no leader".into(), |why| format!("no leader: {why}")),
         };
-        let worst = (self.payload_alarm.as_ref().or(self.alarms.first()).cloned())
+        let worst = (self.payload_alarm.as_ref().or(self.commits_alarm()).or(self.alarms.first()).cloned())
             .or_else(|| self.leaders.is_empty().then(leaderless))
             .or_else(|| members().find_map(absent))
+            .or_else(|| self.database.as_ref()?.obstacles().next())
             .or_else(|| members().find_map(failing))?;
         // An alarm names only the symptom. The cause goes first, because the summary cuts the line short.
         let stalled = members().filter(|member| !member.daemon_down).find_map(|member| {

@@ -223,6 +223,23 @@ async fn a_database_is_shown_as_the_leader_sees_it() {
         let state = bench.until(standby, copy("Standby", Some(false), Some(4096))).await;
         assert_eq!(state["detail"]["members"][0]["database"], copy("Primary", Some(true), None));
 
+        let slow =
+            json!({"name": "sheffield", "role": "Standby", "inSync": true, "moveBlocked": "ReplayPaused"});
+        let stopped = json!({"reason": "PrimaryDown", "message": "the primary in newyork is down"});
+        let database = json!({"name": "db", "members": [primary, slow], "commitsStopped": stopped, "warnings": ["upgrade"]});
+        set(&bench.newyork, "database", database);
+        let state = bench.until("/fleets/0/state", "commitsStopped").await;
+        assert_eq!(state["fleets"][0]["problem"], "commits are stopped: the primary in newyork is down");
+        let members = &state["detail"]["members"];
+        assert_eq!(members[0]["database"]["warnings"], json!([[{"text": "upgrade"}]]));
+        assert_eq!(members[1]["database"]["delay"], "its replay of the log is paused");
+
+        let ahead = json!({"name": "sheffield", "role": "Diverged", "mayBeAhead": true});
+        set(&bench.newyork, "database", json!({"name": "db", "members": [primary, ahead]}));
+        let state = bench.until("/fleets/0/state", "standbyAhead").await;
+        assert_eq!(state["detail"]["members"][1]["database"]["mayBeAhead"], true);
+
+        set(&bench.newyork, "database", json!({"name": "db", "members": [primary, behind]}));
         bench.newyork.lock().unwrap().daemon_is_down = true;
         let state = bench.until(standby, copy("Standby", None, None)).await;
         assert_eq!(state["detail"]["members"][0]["database"], copy("Unknown", None, None));

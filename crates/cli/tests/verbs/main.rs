@@ -1,6 +1,7 @@
 //! The command line from its arguments to its exit code, and the files that go with it.
 
 mod commands;
+mod commits;
 mod contexts;
 mod dashboard;
 mod database;

@@ -93,6 +93,9 @@ function member(seat, row) {
   const conditions = seat.conditions.map((one) =>
     h("li", {}, h("code", { title: one.name }, one.reason), " ", message(one.message)),
   );
+  for (const warning of seat.database?.warnings ?? []) {
+    conditions.push(h("li", {}, mark("warn", h("span", {}, "Database: ", message(warning)))));
+  }
   return h(
     "li",
     { key: `${seat.context} ${seat.namespace} ${seat.member}`, class: "member" },

@@ -3,8 +3,9 @@
 /**
  * @typedef {({text: string} | {command: string})[]} Message
  * @typedef {"bad" | "moving" | "unknown" | "warn" | "good"} Tone
- * @typedef {"split" | "runsTwice" | "noLeader" | "notServing" | "mayRunTwice" | "failingOver" | "stopping" | "starting" | "unknown"
- *   | "noFailover" | "failoverUnknown" | "paused" | "degraded" | "certificate" | "healthy"} State
+ * @typedef {"split" | "runsTwice" | "noLeader" | "commitsStopped" | "notServing" | "mayRunTwice" | "standbyAhead"
+ *   | "failingOver" | "stopping" | "starting" | "unknown" | "noFailover"
+ *   | "failoverUnknown" | "paused" | "degraded" | "certificate" | "healthy"} State
  * @typedef {"serving" | "starting" | "notServing" | "stopping" | "stillRunning" | "standby" | "drained" | "unfit"
  *   | "joining" | "candidate" | "daemonDown" | "unverified" | "noData"} Activity
  * @typedef {{expires: string, warnings: string[]}} Certificate
@@ -21,7 +22,8 @@
  *   problem: string | null, pods: Pod[], morePods: number, podsError: string | null}} Workload
  * @typedef {{kind: string, namespace: string, name: string, state: string}} PayloadObject
  * @typedef {{to: string, state: string, since: string | null, address: string | null}} Link
- * @typedef {{role: string, inSync: boolean | null, lagBytes: number | null}} DatabaseCopy
+ * @typedef {{role: string, inSync: boolean | null, lagBytes: number | null, delay?: string, mayBeAhead?: boolean,
+ *   warnings?: Message[]}} DatabaseCopy
  * @typedef {{rank: number, guard: {pods: number, guardedPods: number} | null, why: Message | null, stale: boolean,
  *   conditions: {name: string, reason: string, message: Message}[], certificateError: string | null, links: Link[],
  *   objects: PayloadObject[], workloads: Workload[], workloadsReadAt: string | null, database?: DatabaseCopy}} Member

@@ -22,8 +22,10 @@ export const STATES = {
   split: ["Split brain", "bad", "has more than one leader", "have more than one leader"],
   runsTwice: ["Runs twice", "bad", "runs in more than one cluster", "run in more than one cluster"],
   noLeader: ["No leader", "bad", "has no leader", "have no leader"],
+  commitsStopped: ["Commits stopped", "bad", "has a database that cannot commit", "have databases that cannot commit"],
   notServing: ["Not serving", "bad", "is not serving", "are not serving"],
   mayRunTwice: ["May run twice", "bad", "may be running twice", "may be running twice"],
+  standbyAhead: ["Standby ahead", "bad", "may lack acknowledged commits", "may lack acknowledged commits"],
   failingOver: ["Failing over", "moving", "is failing over", "are failing over"],
   stopping: ["Stopping", "moving", "is being stopped by its leader", "are being stopped by their leaders"],
   starting: ["Starting", "moving", "is starting", "are starting"],
@@ -165,10 +167,12 @@ function bytes(count) {
 }
 
 /** @param {DatabaseCopy} copy */
-export function databaseCopy({ role, inSync, lagBytes }) {
+export function databaseCopy({ role, inSync, lagBytes, delay, mayBeAhead }) {
+  if (mayBeAhead) return mark("bad", `${role}, may be ahead of the primary`);
   const sync = inSync === null ? "sync state unknown" : inSync ? "in sync" : "not in sync";
   // Said of a primary, "in sync" would suggest that it has a standby.
   const state = role === "Primary" && inSync ? role : `${role}, ${sync}`;
   const text = lagBytes === null ? state : `${state}, lag ${bytes(lagBytes)}`;
+  if (delay) return mark("warn", `${text}, slow to promote`);
   return role === "Diverged" || role === "Unrelated" ? mark("bad", text) : text;
 }

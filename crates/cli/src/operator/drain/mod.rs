@@ -32,7 +32,7 @@ const LIST_AGAIN: Duration = Duration::from_millis(500);
 type Resident<'a> = (&'a Scene, &'a Found);
 
 pub(crate) async fn run(args: &DrainArgs) -> Result<Exit, Stop> {
-    let survey = Survey::of(&args.cluster.clusters()).await;
+    let survey = Survey::look(&args.cluster.clusters()).await?;
     let (cluster, residents) = residents(&survey, &args.cluster)?;
     let (context, mut tally) = (&cluster.context, Tally::default());
     let leads = residents.iter().filter(|(_, member)| member.status.leading).count();

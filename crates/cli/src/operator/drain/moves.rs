@@ -9,6 +9,7 @@ use flagship_types::format_duration;
 use crate::exit::Stop;
 use crate::hints::as_text;
 use crate::operator::args::DrainArgs;
+use crate::operator::primary::UNCONFIRMED;
 use crate::operator::scene::{Found, POLL, Scene, order};
 use crate::operator::switchover::{follow, other_settings, unfit, warnings};
 use crate::out::captured;
@@ -46,6 +47,7 @@ pub(super) async fn move_lead(args: &DrainArgs, scene: &Scene, member: &Found) -
     let (followed, _steps) = captured(follow(scene, member, &target, began, args.timeout)).await;
     Ok(match followed? {
         Some(_) => format!("{target} leads and is ready ({:.1}s)", began.elapsed().as_secs_f64()),
+        None if member.status.database.is_some() => format!("{target} leads; {UNCONFIRMED}"),
         None => format!("{target} leads; to also wait for its payload, add its cluster to --context"),
     })
 }

@@ -15,7 +15,7 @@ use crate::style::counted;
 const REASON: &str = "undrain";
 
 pub(crate) async fn run(args: &DrainedCluster) -> Result<Exit, Stop> {
-    let survey = Survey::of(&args.clusters()).await;
+    let survey = Survey::look(&args.clusters()).await?;
     let (cluster, mut drained) = residents(&survey, args)?;
     drained.retain(|(_, member)| member.drain.is_some());
     let results = bounded(REQUESTS, drained.iter().map(|(scene, member)| undrain(scene, member))).await;

@@ -15,6 +15,7 @@ use crate::operator::effects::tell_what_stays;
 use crate::operator::scene::{Found, Scene, order};
 use crate::operator::switchover::{other_settings, print_warnings, request};
 use crate::outlook::{Outlook, outlook};
+use crate::status::view::DatabaseView;
 
 pub(super) struct Plan<'a> {
     pub(super) scene: &'a Scene,
@@ -36,6 +37,10 @@ impl<'a> Plan<'a> {
             return Err(refusal(Exit::Unreachable, &format!("{context} is unreachable: {reason}")));
         }
         let home = scene.leader()?;
+        let ahead = scene.view.database.as_ref().and_then(DatabaseView::ahead);
+        if let Some(why) = scene.view.commits_stopped().map(|stopped| &stopped.message).or(ahead.as_ref()) {
+            return Err(refusal(Exit::Failure, why));
+        }
         let Outlook { verdict, remedy, is_manual, unfit, .. } =
             outlook(&scene.view, |name| scene.find(name).map(|one| (&one.spec, &one.status)));
         if let Some(remedy) = remedy.filter(|_| !is_manual) {

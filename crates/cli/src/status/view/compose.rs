@@ -11,8 +11,8 @@ use flagship_types::Role;
 use jiff::Timestamp;
 
 use super::{
-    Answer, ConditionView, DatabaseView, FleetView, HistoryView, LeaderView, LedLastView, MemberView,
-    PauseView, PayloadView, SeenView, StatusView, UnreachableView,
+    Answer, CommitsStopped, ConditionView, DatabaseView, FleetView, HistoryView, LeaderView, LedLastView,
+    MemberView, PauseView, PayloadView, SeenView, StatusView, UnreachableView,
 };
 use crate::advice;
 use crate::cluster::{is_refused_copy, member_name};
@@ -130,7 +130,7 @@ fn fleet(callsign: String, mut found: Vec<Found<'_>>, all_answered: bool, now: T
     let statuses: Vec<_> =
         found.iter().filter_map(|one| Some((one.name.as_str(), one.object.status.as_ref()?))).collect();
     let is_current = |name: &str| found.iter().any(|one| one.name == name && one.silence.is_none());
-    let view = FleetView {
+    let mut view = FleetView {
         callsign,
         leaders,
         followed,
@@ -144,6 +144,11 @@ fn fleet(callsign: String, mut found: Vec<Found<'_>>, all_answered: bool, now: T
         database: DatabaseView::of(&statuses, is_current),
         history,
     };
+    let commits_stopped = CommitsStopped::of(&view, &statuses, now);
+    if let Some(database) = &mut view.database {
+        database.commits_stopped = commits_stopped;
+        view.alarms.extend(database.ahead());
+    }
     FleetView { payload_alarm: super::payload::alarm(&view, &statuses, all_answered), ..view }
 }
 
@@ -266,7 +271,7 @@ fn member(found: &Found<'_>, all: &[Found<'_>], authority: Option<&str>) -> Memb
         may_lead,
         forgotten: found.forgotten,
         drained: object.drain(),
-        conditions: troubles(object, found.kubectl),
+        conditions: troubles(object, found.kubectl, all),
     }
 }
 
@@ -330,7 +335,7 @@ fn known_from_others(found: &[Found<'_>], authority: Option<&str>) -> Vec<Member
 }
 
 /// Conditions that somebody should read. Availability mode is never SplitBrainProtected: no news, unlike in Quorum.
-fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
+fn troubles(object: &MultiCluster, kubectl: &str, all: &[Found<'_>]) -> Vec<ConditionView> {
     let Some(status) = &object.status else {
         return vec![ConditionView {
             kind: "Ready".into(),
@@ -361,6 +366,8 @@ fn troubles(object: &MultiCluster, kubectl: &str) -> Vec<ConditionView> {
                 && condition.reason != "Asynchronous")
             || fine_when(&condition.type_).is_some_and(|fine| condition.status != fine)
     });
+    let is_ahead = all.iter().filter_map(|one| one.object.status.as_ref()).any(advice::reports_copy_ahead);
+    let bad = bad.filter(|condition| !(is_ahead && advice::advises_repair(status, condition)));
     let views = bad.map(|condition| ConditionView {
         kind: condition.type_.clone(),
         status: condition.status.clone(),
