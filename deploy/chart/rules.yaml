@@ -68,7 +68,6 @@ groups:
         annotations:
           summary: The payload of fleet {{ $labels.callsign }} is not serving, and Flagship will not fail over because that would not help ({{ $labels.reason }}).
           runbook: docs/troubleshooting.md#flagshipbadrelease
-      # A restart or a switchover stops commits for less than a minute.
       - alert: FlagshipDatabaseCommitsStopped
         expr: |
           group by (callsign) (
@@ -196,7 +195,6 @@ groups:
         annotations:
           summary: The standby database of fleet {{ $labels.callsign }} cannot be promoted promptly, or the primary cannot archive its log. Planned moves are refused.
           runbook: docs/troubleshooting.md#flagshipdatabasemoveblocked
-      # Its runbook discards the copy, so it stays silent while that copy may be the only complete one.
       - alert: FlagshipDatabaseDiverged
         expr: |
           group by (callsign, copy) (min by (cluster, callsign, member, copy) (flagship_database_role{role="Diverged"}) == 1)
