@@ -14,6 +14,7 @@ use super::member::Member;
 use super::timeline::{Step, now};
 use super::{cli, failures, moves};
 use crate::site::Announced;
+use crate::tell;
 use crate::witness::{self, Witness};
 
 const REFUSAL: Duration = Duration::from_secs(20);
@@ -68,6 +69,9 @@ pub(super) async fn log_gone(fleet: &Fleet) -> Result<String> {
     let refusal = refused_rewind(fleet, old).await;
     // Also after a failure, because nothing else repairs this copy.
     let rebuilt = fleet.flagship(&["database", "rebuild", old.site.name, "--yes"]).await;
+    if let (Err(_), Err(error)) = (&refusal, &rebuilt) {
+        tell(&format!("{error:#}"));
+    }
     let refusal = refusal?;
     rebuilt?;
     Ok(format!("{refusal}; rebuilt; {}", commits::verify(fleet, start, Primary::Moved).await?))
@@ -88,21 +92,15 @@ async fn discard_log(primary: &Member) -> Result<()> {
 }
 
 async fn refused_rewind(fleet: &Fleet, member: &Member) -> Result<String> {
-    let timeout = format!("--timeout={}s", REFUSAL.as_secs());
-    let (args, started) = (["database", "rewind", member.site.name, "--yes", &timeout], Instant::now());
-    let answer = cli::output(&fleet.members.each_ref(), &args, 3 * REFUSAL).await?;
-    let (text, took) = (&answer.text, started.elapsed());
-    let outcome = format!("rewind ended after {took:.1?} with {text:?}");
-    ensure!(
-        !answer.succeeded && text.contains("database rebuild"),
-        "no refusal that names rebuild: {outcome}"
-    );
+    let (args, started) = (["database", "rewind", member.site.name, "--yes"], Instant::now());
+    let answer = cli::output(&fleet.members.each_ref(), &args, REFUSAL).await;
+    let took = started.elapsed();
     let managers = member.cluster().await?["metadata"]["managedFields"].to_string();
-    ensure!(
-        !text.contains("Halting") && !managers.contains("flagship-repair"),
-        "the copy was halted: {outcome}"
-    );
-    ensure!(took < REFUSAL, "the refusal was late: {outcome}");
+    ensure!(!managers.contains("flagship-repair"), "rewind halted the copy, although the log is gone");
+    let cli::Output { succeeded, text } = answer?;
+    let outcome = format!("rewind ended after {took:.1?} with {text:?}");
+    ensure!(!text.contains("Halting"), "the copy was halted: {outcome}");
+    ensure!(!succeeded && text.contains("database rebuild"), "no refusal that names rebuild: {outcome}");
     Ok(outcome)
 }
 
