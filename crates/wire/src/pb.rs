@@ -5,9 +5,22 @@
 
 #![allow(missing_docs, reason = "the .proto files describe the fields")]
 
-pub use crate::internal::pb::*;
+use prost::Message;
 
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+use crate::DecodeError;
+use crate::internal::pb as current;
+// Not a glob, which would make every new message public.
+pub use crate::internal::pb::{
+    Accusation, Addresses, Announce, Answer, Beat, Claim, Close, CloseCode, ConfigStored, ConfirmReply,
+    ConfirmRequest, DatabaseCopy, DatabaseRole, Delta, Digest, Echo, ElectionMessage, Evidence, Failback,
+    FleetConfig, Frame, Grant, HandoverRefused, HandoverRequest, Health, Hello, InSyncSet, Known,
+    MemberAddress, MembershipMessage, Mode, ObjectValues, Pause, PayloadGossip, Ping, PreflightReply,
+    PreflightRequest, PreflightResult, Query, RecordReply, RecordRequest, Refusal, Refuse, Release, Renew,
+    Renewed, Resignation, Role, SignedRecord, State, Unobserve, Vote, WorkingState, answer, election_message,
+    fleet_client, fleet_server, frame, membership_message, record,
+};
+
+#[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct Record {
     #[prost(string, tag = "1")]
     pub member: String,
@@ -25,7 +38,7 @@ pub struct Record {
     pub status: Option<record::Status>,
 }
 
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct Metadata {
     #[prost(string, tag = "1")]
     pub address: String,
@@ -63,7 +76,7 @@ pub struct Metadata {
     pub database: Option<DatabaseReport>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct DatabaseReport {
     #[prost(fixed64, tag = "1")]
     pub id: u64,
@@ -73,4 +86,37 @@ pub struct DatabaseReport {
     pub instance: u64,
     #[prost(bool, tag = "4")]
     pub ready: bool,
+}
+
+impl From<&flagship_membership::Record> for Record {
+    fn from(record: &flagship_membership::Record) -> Self {
+        transcode(&current::Record::from(record))
+    }
+}
+
+impl TryFrom<Record> for flagship_membership::Record {
+    type Error = DecodeError;
+
+    fn try_from(record: Record) -> Result<Self, DecodeError> {
+        transcode::<current::Record>(&record).try_into()
+    }
+}
+
+impl From<&flagship_types::Metadata> for Metadata {
+    fn from(metadata: &flagship_types::Metadata) -> Self {
+        transcode(&current::Metadata::from(metadata))
+    }
+}
+
+impl TryFrom<Metadata> for flagship_types::Metadata {
+    type Error = DecodeError;
+
+    fn try_from(metadata: Metadata) -> Result<Self, DecodeError> {
+        transcode::<current::Metadata>(&metadata).try_into()
+    }
+}
+
+/// Converts between the frozen and the current version of one message.
+fn transcode<To: Message + Default>(from: &impl Message) -> To {
+    To::decode(from.encode_to_vec().as_slice()).expect("both versions give a tag the same type")
 }

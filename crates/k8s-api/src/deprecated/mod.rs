@@ -29,7 +29,8 @@ use crate::{
     WarningStatus, WorstCaseStatus, internal,
 };
 
-/// One cluster's membership in a fleet.
+// A doc comment would replace the description in the schema.
+#[cfg_attr(doc, doc = "One cluster's membership in a fleet.")]
 #[derive(CustomResource, KubeSchema, Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[kube(
     group = "kube-vip.io",
@@ -108,7 +109,7 @@ pub struct MultiClusterSpec {
     pub database: Option<DatabaseSpec>,
 }
 
-/// The state of a member, written by the daemon in its cluster.
+#[cfg_attr(doc, doc = "The state of a member, written by the daemon in its cluster.")]
 #[derive(KubeSchema, Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[schemars(with = "internal::MultiClusterStatus")]
 #[serde(rename_all = "camelCase")]
