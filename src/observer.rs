@@ -1,5 +1,7 @@
 //! Lets the telemetry room count what the controller does: neither knows the other.
 
+#![allow(clippy::disallowed_types, reason = "`Observer` has released signatures")]
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

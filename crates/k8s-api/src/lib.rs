@@ -41,6 +41,7 @@ pub use conditions::ConditionType;
 pub use configuration::{ConfigurationStatus, PauseStatus};
 pub use crd::{crd, crd_yaml};
 pub use database::Durability;
+#[allow(clippy::disallowed_types, reason = "for old callers")]
 pub use deprecated::{
     DatabaseMemberStatus, DatabaseSpec, DatabaseStatus, MultiCluster, MultiClusterSpec, MultiClusterStatus,
     Settings,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flagship_k8s_api::GuardStatus;
 use flagship_k8s_api::internal::Settings;
+#[allow(clippy::disallowed_types, reason = "released signatures")]
 use flagship_k8s_api::{DatabaseStatus, MultiClusterStatus};
 use flagship_node::{MachineConfig, NodeEvent, NodeHandle, Store};
 use flagship_types::{Callsign, MemberName, PeerAddress};
@@ -226,6 +227,7 @@ pub trait Observer: Send + Sync {
     /// How many of the payload's pods are guarded; `None`: the guard is not in use.
     fn guard(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&GuardStatus>) {}
     /// The database, about once a second and with the current lag; `None`: it is no longer managed.
+    #[allow(clippy::disallowed_types, reason = "released signature")]
     fn database(&self, _callsign: &Callsign, _member: &MemberName, _status: Option<&DatabaseStatus>) {}
     /// How long the leader's database has been unable to commit, or its oldest commit has waited. About once a second;
     /// `None`: this member does not lead.
@@ -235,6 +237,7 @@ pub trait Observer: Send + Sync {
     /// All conditions of the object with this uid; none once this process no longer acts for it.
     fn conditions(&self, _uid: &str, _conditions: &[ObservedCondition<'_>]) {}
     /// Another replica serves the member, and wrote this. Repeated several times a second for as long as that holds.
+    #[allow(clippy::disallowed_types, reason = "released signature")]
     fn overheard(&self, _member: &MemberName, _status: &MultiClusterStatus) {}
     /// Whether this process could serve the members that other replicas serve, or why not. `Ok` is final.
     fn readiness(&self, _state: Result<(), String>) {}

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flagship_k8s_api::{JobRun, KeptObject, MultiClusterStatus};
+use flagship_k8s_api::internal::MultiClusterStatus;
+use flagship_k8s_api::{JobRun, KeptObject};
 use flagship_types::Term;
 use tokio::sync::watch;
 
@@ -34,7 +35,8 @@ pub struct Progress {
 
 impl Progress {
     /// What is remembered of an earlier process: the status, and what was found in the cluster.
-    pub fn restored(status: &MultiClusterStatus, inventory: Inventory) -> Self {
+    #[allow(clippy::disallowed_types, reason = "released signature")]
+    pub fn restored(status: &flagship_k8s_api::MultiClusterStatus, inventory: Inventory) -> Self {
         let stayed = status.kept.iter().map(|kept| {
             let KeptObject { group, kind, namespace, name, reason } = kept.clone();
             (ObjectId { group, kind, namespace, name }, Stay::from_word(&reason))
@@ -113,6 +115,6 @@ mod tests {
         };
         let (kept, job_runs) = (known.kept_objects(), known.jobs_that_ran());
         let status = MultiClusterStatus { kept, job_runs, ..Default::default() };
-        assert_eq!(Progress::restored(&status, Inventory::default()), known);
+        assert_eq!(Progress::restored(&status.into(), Inventory::default()), known);
     }
 }

@@ -23,7 +23,7 @@ use serde_json::Value;
 use crate::model::object::{Manifest, Place};
 
 /// The most objects in one payload: their inventory must fit into the MultiCluster's status.
-pub const MAX_OBJECTS: usize = flagship_k8s_api::MultiClusterStatus::MAX_INVENTORY;
+pub const MAX_OBJECTS: usize = flagship_k8s_api::internal::MultiClusterStatus::MAX_INVENTORY;
 /// The most warnings of one payload. Who mends these sees the next.
 pub const MAX_WARNINGS: usize = 20;
 

@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use kube::core::{ApiResource, GroupVersionKind};
 
