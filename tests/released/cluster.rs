@@ -10,6 +10,7 @@ use flagship_controller::{
     Controller, JoinError, Joined, Joiner, LeadPhase, MemberStart, Observer, OnShutdown, Options,
     PayloadResult, Probe, Waiting,
 };
+use flagship_k8s_api::{ClusterSettings, Lockdown};
 use flagship_node::{MachineConfig, NodeHandle};
 use flagship_types::{Callsign, MemberName};
 use http::{Request, Response};
@@ -24,6 +25,11 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// What the daemon starts the node of this cluster's only MultiCluster with.
 pub(crate) async fn begun_from(objects: Vec<Value>) -> MachineConfig {
+    begun_in(None, objects).await
+}
+
+/// As [`begun_from`], for a daemon with this `--cluster-name`.
+pub(crate) async fn begun_in(cluster: Option<&str>, objects: Vec<Value>) -> MachineConfig {
     let (told, mut begun) = mpsc::unbounded_channel();
     let stalled = told.clone();
     let client = api_server(objects, move |why| stalled.send(Err(why)).unwrap());
@@ -35,7 +41,15 @@ pub(crate) async fn begun_from(objects: Vec<Value>) -> MachineConfig {
         node: None,
         on_shutdown: OnShutdown::Hold,
     };
-    let controller = Controller::new(client, options, Arc::new(Fleet(told)), Arc::new(Nobody));
+    let cluster = cluster.map(|name| ClusterSettings::new(name.parse().unwrap()));
+    let controller = Controller::configured(
+        client,
+        options,
+        Lockdown::default(),
+        cluster,
+        Arc::new(Fleet(told)),
+        Arc::new(Nobody),
+    );
     tokio::spawn(controller.run(CancellationToken::new()));
     let begun = tokio::time::timeout(PATIENCE, begun.recv()).await.expect("it starts in time").unwrap();
     begun.unwrap_or_else(|why| panic!("the daemon does not start this member: {why}"))
@@ -147,12 +161,10 @@ fn everywhere(object: &Value) -> String {
 /// Where it is, or where all of its kind and namespace are.
 fn place(object: &Value, itself: bool) -> String {
     let metadata = &object["metadata"];
-    let all = format!(
-        "{}/namespaces/{}/{}",
-        group(object),
-        metadata["namespace"].as_str().unwrap(),
-        plural(object)
-    );
+    let all = match metadata["namespace"].as_str() {
+        Some(namespace) => format!("{}/namespaces/{namespace}/{}", group(object), plural(object)),
+        None => everywhere(object),
+    };
     if itself { format!("{all}/{}", metadata["name"].as_str().unwrap()) } else { all }
 }
 
@@ -164,7 +176,8 @@ fn served(path: &str, objects: &[Value]) -> Value {
         let version = object["apiVersion"].as_str().unwrap();
         let (group, version) = version.split_once('/').unwrap_or(("", version));
         let kind = json!({"group": group, "version": version, "kind": object["kind"]});
-        let resource = json!({"resource": plural(object), "responseKind": kind, "scope": "Namespaced",
+        let scope = if object["metadata"]["namespace"].is_string() { "Namespaced" } else { "Cluster" };
+        let resource = json!({"resource": plural(object), "responseKind": kind, "scope": scope,
             "singularResource": "", "verbs": ["get", "list", "patch"]});
         versions.entry((group, version)).or_default().insert(plural(object), resource);
     }

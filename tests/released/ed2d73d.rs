@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_node::{ElectionRecord, MachineConfig, Promise};
 use flagship_payload::{
     Action, CALL_TIMEOUT, Cluster, GroupKind, Inventory, Owner, Plan, Progress, Reach, SourceText, Stay,
@@ -110,7 +110,8 @@ async fn a_witness_keeps_its_vote() {
 
 fn progress(object: &Value) -> Progress {
     let status = serde_json::from_value::<MultiCluster>(object.clone()).unwrap().status.unwrap();
-    Progress::restored(&status, Inventory::from_status(&status.inventory))
+    let inventory = Inventory::from_status(&status.inventory);
+    Progress::restored(&status.into(), inventory)
 }
 
 /// The API server with these objects, and the plan of their MultiCluster.

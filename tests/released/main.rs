@@ -6,10 +6,13 @@
 mod cluster;
 mod deprecated;
 mod ed2d73d;
+mod frozen_messages;
+mod frozen_resource;
 mod multicluster;
 mod other_builds;
 mod payload;
 mod pki;
+mod release_4e222293;
 mod rust_api;
 mod witness;
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use flagship_k8s_api::MultiCluster;
+use flagship_k8s_api::internal::MultiCluster;
 use flagship_node::{ElectionRecord, MachineConfig, Promise, Vote};
 use flagship_payload::Inventory;
 use flagship_types::{ConfigVersion, Epoch, Failback, FleetConfig, MemberName, Mode, Pause, Term};
@@ -13,7 +13,7 @@ use crate::cluster::begun_from;
 use crate::{read, released};
 
 /// The paths of what is in `old`, and not or otherwise in `new`, which may have more.
-fn lost(path: &str, old: &Value, new: &Value) -> Vec<String> {
+pub(crate) fn lost(path: &str, old: &Value, new: &Value) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(_)) => {
             old.iter().flat_map(|(key, value)| lost(&format!("{path}.{key}"), value, &new[key])).collect()

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::{MultiClusterStatus, ObjectState};
+use flagship_k8s_api::ObjectState;
+use flagship_k8s_api::internal::MultiClusterStatus;
 use flagship_node::{ElectionRecord, MachineConfig, Promise};
 use flagship_types::{ConfigVersion, Epoch, Failback, FleetConfig, Mode, Pause, Term};
 use serde_json::Value;

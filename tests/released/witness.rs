@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flagship_node::{ElectionRecord, MachineConfig, Promise, Store};
 use flagship_types::{Callsign, ConfigVersion, Epoch, Failback, FleetConfig, MemberName, Mode, Pause, Term};
-use flagship_witness::{FleetSettings, Joined, Joiner, Settings, StateError, Witness};
+use flagship_witness::{FleetSettings, IntakeSettings, Joined, Joiner, Settings, StateError, Witness};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -53,12 +53,23 @@ impl Joiner for Fleets {
 
 /// What the witness of each fleet begins with.
 pub(crate) async fn begun_from(dir: &Path, callsigns: &[&str]) -> BTreeMap<String, MachineConfig> {
+    run(open(dir, callsigns).unwrap(), callsigns.len()).await
+}
+
+/// As [`begun_from`], for a witness with a cluster identity, which finds its fleets in the directory.
+pub(crate) async fn resumed_from(dir: &Path, count: usize) -> BTreeMap<String, MachineConfig> {
+    let mut witness = open(dir, &[]).unwrap();
+    let intake = witness.take_fleets(IntakeSettings::new(name("witness"), count, PATIENCE)).unwrap();
+    assert_eq!(intake.figures().fleets, count);
+    run(witness, count).await
+}
+
+async fn run(witness: Witness, count: usize) -> BTreeMap<String, MachineConfig> {
     let (told, mut begun) = mpsc::unbounded_channel();
-    let witness = open(dir, callsigns).unwrap();
     let stop = CancellationToken::new();
     let running = tokio::spawn(witness.run(Arc::new(Fleets(told)), stop.clone()));
     let mut fleets = BTreeMap::new();
-    while fleets.len() < callsigns.len() {
+    while fleets.len() < count {
         let machine = tokio::time::timeout(PATIENCE, begun.recv()).await.expect("in time").unwrap();
         fleets.insert(machine.callsign.to_string(), machine);
     }

@@ -38,6 +38,7 @@ macro_rules! release {
 
 release!(from_b94a776, "b94a776");
 release!(from_ed2d73d, "ed2d73d");
+release!(from_4e222293, "4e222293");
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)

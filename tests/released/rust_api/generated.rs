@@ -1,5 +1,7 @@
 //! The listing has only the paths of items that macros generate. The compiler checks their released types here.
 
+#![allow(clippy::disallowed_types, reason = "checks the released types")]
+
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
 use std::str::FromStr;

@@ -21,6 +21,8 @@ const SAME_AS: &str = "= ";
 /// In the name of a `pub` type without a public path, which callers reach only through fields and return values.
 const UNNAMED: &str = "::_::";
 const SEPARATOR: &str = " | ";
+/// prost writes these before types of the prelude, and a frozen copy of a message need not.
+const PRELUDE: [&str; 3] = ["::core::option::", "::prost::alloc::string::", "::prost::alloc::vec::"];
 
 /// One line for each path: `PATH: FACT | FACT`. Fields are `Type.field`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -32,7 +34,7 @@ impl Listing {
             let (path, facts) = line.split_once(": ").unwrap_or((line, ""));
             (
                 path.to_owned(),
-                facts.split(SEPARATOR).filter(|fact| !fact.is_empty()).map(Into::into).collect(),
+                facts.split(SEPARATOR).filter(|fact| !fact.is_empty()).map(without_prelude).collect(),
             )
         };
         Self(text.lines().map(entry).collect())
@@ -41,8 +43,14 @@ impl Listing {
     /// An item with several public paths is described under the one that `released` chose.
     pub(super) fn of(checkout: &Path, released: &Self) -> Self {
         let workspace = Workspace::read(checkout);
-        let exports = workspace.exports();
+        let (internal, exports) = workspace.split_internal(workspace.exports());
         let names = names(&workspace, &exports, released);
+        let unstable = internal.iter().filter_map(|(_, target)| match target {
+            Target::Local(id) => names.get(id).map(String::as_str),
+            Target::Foreign(_) => None,
+        });
+        let unstable: BTreeSet<_> =
+            unstable.filter(|name| name.contains(UNNAMED) && !released.0.contains_key(*name)).collect();
         let mut listing = Self::default();
         for (path, target) in &exports {
             match target {
@@ -61,7 +69,7 @@ impl Listing {
                 Target::Foreign(_) => None,
             };
             let own = if let Type::Path(own) = &*block.self_ty { name(&own.path) } else { None };
-            listing.add_impl(own, block, Scope::new(&workspace, &names, module));
+            listing.add_impl(own, block, Scope::new(&workspace, &names, module), &unstable);
         }
         listing.without_unreachable()
     }
@@ -97,8 +105,10 @@ impl Listing {
     }
 
     /// The fields, variants and required trait items that `current` added to exhaustive types, each with its type.
-    pub(super) fn extended_by<'a>(&self, current: &'a Self) -> Vec<(&'a str, &'a str)> {
-        let added = current.0.iter().filter(|(path, _)| !self.0.contains_key(*path));
+    /// Those that `accepted` has are left out.
+    pub(super) fn extended_by<'a>(&self, current: &'a Self, accepted: &Self) -> Vec<(&'a str, &'a str)> {
+        let is_known = |path| self.0.contains_key(path) || accepted.0.contains_key(path);
+        let added = current.0.iter().filter(|(path, _)| !is_known(*path));
         let breaking = added.filter_map(|(path, facts)| {
             let (parent, name) = path.rsplit_once('.').or_else(|| path.rsplit_once("::"))?;
             let parent_facts = self.0.get(parent).filter(|facts| facts.contains(EXHAUSTIVE))?;
@@ -109,8 +119,8 @@ impl Listing {
         breaking.collect()
     }
 
-    fn add(&mut self, path: &str, fact: impl Into<String>) {
-        self.0.entry(path.to_owned()).or_default().insert(fact.into());
+    fn add(&mut self, path: &str, fact: impl AsRef<str>) {
+        self.0.entry(path.to_owned()).or_default().insert(without_prelude(fact.as_ref()));
     }
 
     fn add_item(&mut self, name: &str, item: &Item, scope: Scope) {
@@ -225,8 +235,9 @@ impl Listing {
         }
     }
 
-    /// `own` is the public name of the implementing type, if it has one.
-    fn add_impl(&mut self, own: Option<&str>, block: &ItemImpl, scope: Scope) {
+    /// `own` is the public name of the implementing type, if it has one. `unstable` has the types that callers can name
+    /// only through an `internal` module.
+    fn add_impl(&mut self, own: Option<&str>, block: &ItemImpl, scope: Scope, unstable: &BTreeSet<&str>) {
         let scope = scope.with_generics(&block.generics);
         let self_type = scope.print(&block.self_ty);
         let (scope, generics) = (scope.clone().with_self(&self_type), scope.generics(&block.generics));
@@ -264,8 +275,10 @@ impl Listing {
         }
         // `impl From<Ours> for String` belongs to `Ours`.
         let owner = own.or_else(|| paths_in(&fact).find(|word| self.0.contains_key(*word)));
-        if let Some(owner) = owner.filter(|_| !fact.contains(PRIVATE)) {
-            self.add(owner, fact.clone());
+        // A conversion from a successor does not make the successor public.
+        let is_hidden = fact.contains(PRIVATE) || paths_in(&fact).any(|word| unstable.contains(word));
+        if let Some(owner) = owner.filter(|_| !is_hidden) {
+            self.add(owner, &fact);
         }
     }
 }
@@ -310,6 +323,10 @@ fn has(attributes: &[Attribute], name: &str) -> bool {
 /// Nobody can construct or match a type that has no name.
 fn is_exhaustive(name: &str, attributes: &[Attribute]) -> bool {
     !name.contains(UNNAMED) && !has(attributes, "non_exhaustive")
+}
+
+fn without_prelude(fact: &str) -> String {
+    PRELUDE.iter().fold(fact.to_owned(), |fact, module| fact.replace(module, ""))
 }
 
 fn paths_in(fact: &str) -> impl Iterator<Item = &str> {

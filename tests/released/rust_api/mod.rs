@@ -1,5 +1,5 @@
-//! No public Rust item of a release is removed or retyped. Each `COMMIT.txt` here lists the API of one release; the tests
-//! compare it with the sources, so they need neither the history nor a nightly compiler.
+//! No public Rust item of a release is removed or retyped, and no exhaustive type grows. Each `COMMIT.txt` here lists the API of
+//! one release; the tests compare it with the sources, so they need neither the history nor a nightly compiler.
 
 mod generated;
 mod listing;
@@ -7,6 +7,7 @@ mod modules;
 mod planted;
 mod signature;
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;
@@ -15,35 +16,42 @@ use std::process::Command;
 use self::listing::Listing;
 use crate::released;
 
+/// Exhaustive types grew until this release. It never changes, so a later release cannot excuse an addition.
+const LAST_TO_GROW: &str = "4e222293";
+
 #[test]
-fn no_released_item_is_removed_or_retyped() {
+fn no_released_item_is_removed_retyped_or_extended() {
     if let Ok(commit) = std::env::var("FREEZE_API") {
         freeze(&commit);
     }
-    let upgrading = fs::read_to_string(checkout().join("docs/upgrading.md")).unwrap();
     let files = fs::read_dir(released("rust_api")).unwrap().map(|file| file.unwrap().path());
-    let files: Vec<_> = files.filter(|file| file.extension().is_some_and(|end| end == "txt")).collect();
-    assert!(files.iter().any(|file| file.ends_with("ed2d73d.txt")), "a release's listing is missing");
-    let mut problems = Vec::new();
-    for file in files {
-        let release = file.file_stem().unwrap().display();
-        let then = Listing::parse(&fs::read_to_string(&file).unwrap());
-        let now = Listing::of(checkout(), &then);
-        for broken in then.broken_by(&now) {
-            problems.push(format!("since {release}, {broken}: restore it, as a deprecated alias if need be"));
-        }
-        for (parent, name) in then.extended_by(&now) {
-            let is_listed =
-                |row: &str| row.contains(&format!("`{parent}`")) && row.contains(&format!("`{name}`"));
-            if !upgrading.lines().any(is_listed) {
-                problems.push(format!(
-                    "since {release}, `{parent}` gained `{name}`, which breaks callers that construct, match or \
-                     implement it: avoid that, or list it in docs/upgrading.md"
-                ));
-            }
-        }
+    let listings = files.filter(|file| file.extension().is_some_and(|end| end == "txt")).map(|file| {
+        (file.file_stem().unwrap().display().to_string(), Listing::parse(&fs::read_to_string(&file).unwrap()))
+    });
+    let listings: BTreeMap<_, _> = listings.collect();
+    for release in ["ed2d73d", LAST_TO_GROW] {
+        assert!(listings.contains_key(release), "the listing of {release} is missing");
     }
-    assert!(problems.is_empty(), "{}", problems.join("\n"));
+    let mut all = Vec::new();
+    for (release, then) in &listings {
+        let found = problems(then, &Listing::of(checkout(), then), &listings[LAST_TO_GROW]);
+        all.extend(found.into_iter().map(|problem| format!("since {release}, {problem}")));
+    }
+    assert!(all.is_empty(), "{}", all.join("\n"));
+}
+
+/// How `now` breaks callers of `then`, apart from additions that `last_to_grow` has.
+fn problems(then: &Listing, now: &Listing, last_to_grow: &Listing) -> Vec<String> {
+    let broken = then.broken_by(now).into_iter();
+    let broken = broken.map(|broken| format!("{broken}: restore it, as a deprecated alias if need be"));
+    let extended = then.extended_by(now, last_to_grow).into_iter().map(|(parent, name)| {
+        format!(
+            "`{parent}` gained `{name}`, which breaks callers that construct, match or implement it: keep it as \
+             released, and add a successor to the crate's `internal` module, a sibling enum or a method with a \
+             default (docs/dev/release.md#grow-a-released-type)"
+        )
+    });
+    broken.chain(extended).collect()
 }
 
 fn checkout() -> &'static Path {

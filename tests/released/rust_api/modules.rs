@@ -43,6 +43,9 @@ pub(super) enum Target {
     Foreign(String),
 }
 
+/// Public paths, each with its target.
+type Exports = Vec<(String, Target)>;
+
 struct Import {
     /// `None` for a glob.
     name: Option<String>,
@@ -199,8 +202,8 @@ impl Workspace {
         })
     }
 
-    /// Every path that another crate can write, with its target.
-    pub(super) fn exports(&self) -> Vec<(String, Target)> {
+    /// Every path that another crate can write.
+    pub(super) fn exports(&self) -> Exports {
         let mut exports = Vec::new();
         for name in self.imports.keys().filter(|module| !module.contains("::")) {
             self.export(name, name, &mut exports);
@@ -208,7 +211,21 @@ impl Workspace {
         exports
     }
 
-    fn export(&self, module: &str, public_path: &str, exports: &mut Vec<(String, Target)>) {
+    /// The paths that lead through a `#[doc(hidden)] pub mod internal`, and the others.
+    pub(super) fn split_internal(&self, exports: Exports) -> (Exports, Exports) {
+        let is_hidden = |target: &Target| match target {
+            Target::Local(id) => {
+                matches!(&self.definitions[id].item, Item::Mod(it) if is_doc_hidden(&it.attrs))
+            }
+            Target::Foreign(_) => false,
+        };
+        let modules =
+            exports.iter().filter(|(path, target)| path.ends_with("::internal") && is_hidden(target));
+        let modules: Vec<_> = modules.map(|(path, _)| path.clone()).collect();
+        exports.into_iter().partition(|(path, _)| modules.iter().any(|module| is_within(path, module)))
+    }
+
+    fn export(&self, module: &str, public_path: &str, exports: &mut Exports) {
         let mut found = Vec::new();
         for (id, definition) in &self.definitions {
             if definition.public && id.module() == module {
@@ -221,7 +238,13 @@ impl Workspace {
                 match (&import.name, self.resolve(module, &import.path, namespace)) {
                     (Some(name), Some(target)) => found.push((name, target)),
                     (None, Some(Target::Local(source))) if self.imports.contains_key(&source.path) => {
-                        self.export(&source.path, public_path, exports);
+                        let mut all = Vec::new();
+                        self.export(&source.path, public_path, &mut all);
+                        let own: Vec<_> =
+                            self.names_in(module).map(|name| format!("{public_path}::{name}")).collect();
+                        exports.extend(
+                            all.into_iter().filter(|(path, _)| !own.iter().any(|own| is_within(path, own))),
+                        );
                     }
                     _ => {}
                 }
@@ -241,6 +264,22 @@ impl Workspace {
             exports.push((path, target));
         }
     }
+
+    /// What the module defines or imports by name, and so hides from its glob imports.
+    fn names_in(&self, module: &str) -> impl Iterator<Item = &str> {
+        let defined = self.definitions.keys().filter(move |id| id.module() == module);
+        let defined = defined.map(move |id| &id.path[module.len() + 2..]);
+        defined.chain(self.imports[module].iter().filter_map(|import| import.name.as_deref()))
+    }
+}
+
+fn is_within(path: &str, ancestor: &str) -> bool {
+    path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+}
+
+fn is_doc_hidden(attributes: &[Attribute]) -> bool {
+    let mut lists = attributes.iter().filter_map(|attribute| attribute.meta.require_list().ok());
+    lists.any(|list| list.path.is_ident("doc") && list.tokens.to_string() == "hidden")
 }
 
 fn parse(file: &Path) -> Vec<Item> {

@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::listing::Listing;
+use super::problems;
 
 /// Two crates. A line `--- PATH` begins a file below `crates/`.
 const RELEASE: &str = r#"
@@ -48,15 +49,27 @@ fn listing(sources: &str, released: &Listing) -> Listing {
     Listing::of(checkout.path(), released)
 }
 
-/// What the edits break, and what they add to exhaustive types.
-fn compare(edits: &[(&str, &str)]) -> (Vec<String>, Vec<String>) {
-    let released = Listing::parse(&listing(RELEASE, &Listing::default()).to_string());
-    let edited = edits.iter().fold(RELEASE.to_owned(), |sources, (old, new)| {
+fn frozen(sources: &str) -> Listing {
+    Listing::parse(&listing(sources, &Listing::default()).to_string())
+}
+
+fn edited(sources: &str, edits: &[(&str, &str)]) -> String {
+    edits.iter().fold(sources.to_owned(), |sources, (old, new)| {
         assert!(sources.contains(old), "{old}");
         sources.replace(old, new)
-    });
-    let current = listing(&edited, &released);
-    let added = released.extended_by(&current).into_iter().map(|(parent, name)| format!("{parent} {name}"));
+    })
+}
+
+/// What the edits break, and what they add to exhaustive types.
+fn compare(edits: &[(&str, &str)]) -> (Vec<String>, Vec<String>) {
+    compare_with(RELEASE, edits)
+}
+
+fn compare_with(release: &str, edits: &[(&str, &str)]) -> (Vec<String>, Vec<String>) {
+    let released = frozen(release);
+    let current = listing(&edited(release, edits), &released);
+    let added = released.extended_by(&current, &Listing::default());
+    let added = added.into_iter().map(|(parent, name)| format!("{parent} {name}"));
     (released.broken_by(&current), added.collect())
 }
 
@@ -114,8 +127,9 @@ fn additions_to_exhaustive_types_are_reported() {
 
 #[test]
 fn refactorings_that_keep_the_public_paths_are_accepted() {
-    let refactorings: [&[(&str, &str)]; 11] = [
+    let refactorings: [&[(&str, &str)]; 12] = [
         &[],
+        &[("-> Option<Report>", "-> ::core::option::Option<Report>")],
         &[("Planted", "Other"), ("lines: usize", "lines: usize, pub more: u8, hidden: u8")],
         &[
             ("mod engine;", "mod core { pub(crate) mod engine; }"),
@@ -150,5 +164,82 @@ fn refactorings_that_keep_the_public_paths_are_accepted() {
     ];
     for edits in refactorings {
         assert_eq!(compare(edits), (vec![], vec![]), "{edits:?}");
+    }
+}
+
+#[test]
+fn only_the_additions_of_the_last_release_to_grow_are_accepted() {
+    let grown = edited(RELEASE, &[("Fast, ", "Fast, Idle, ")]);
+    let (first, last) = (frozen(RELEASE), frozen(&grown));
+    let found = |then: &Listing, sources: &str| problems(then, &listing(sources, then), &last);
+    assert_eq!(found(&first, &grown), [""; 0]);
+    let again = edited(&grown, &[("Fast, ", "Fast, Off, ")]);
+    for then in [&first, &last] {
+        let found = found(then, &again);
+        let says = |text| found[0].contains(text);
+        assert!(found.len() == 1 && says("`our_top::Mode` gained `Off`") && says("successor"), "{found:?}");
+    }
+    assert!(found(&last, RELEASE)[0].contains("Mode::Idle was removed"));
+}
+
+/// A release with an `internal` module. `Shared`, `Renamed`, `Returned` and `messages::Ping` are public in other ways.
+const WITH_INTERNAL: &str = r#"
+--- one/Cargo.toml
+name = "one"
+--- one/src/lib.rs
+#[doc(hidden)]
+pub mod internal {
+    pub struct Spec { pub name: String, pub later: u8 }
+    pub trait Secret {}
+    pub fn secret() {}
+    pub struct Shared { pub shared: u8 }
+    pub enum Renamed { First }
+    pub struct Returned { pub returned: u8 }
+    pub mod messages {
+        pub struct Ping { pub nonce: u8 }
+        pub struct Record { pub member: String, pub later: u8 }
+    }
+}
+pub struct Spec { pub name: String }
+impl From<internal::Spec> for Spec {}
+impl From<Spec> for internal::Spec {}
+impl internal::Secret for Spec {}
+pub use internal::Shared;
+pub type Alias = internal::Renamed;
+pub fn get() -> internal::Returned {}
+pub mod messages {
+    pub use crate::internal::messages::*;
+    pub struct Record { pub member: String }
+}
+"#;
+
+#[test]
+fn internal_modules_are_not_listed() {
+    let text = frozen(WITH_INTERNAL).to_string();
+    for word in ["internal", "later", "Secret", "secret", "From"] {
+        assert!(!text.contains(word), "{word} is in:\n{text}");
+    }
+    let edits = [("pub later: u8", "pub other: u16, pub more: u8"), ("pub fn secret() {}", "")];
+    assert_eq!(compare_with(WITH_INTERNAL, &edits), (vec![], vec![]));
+
+    for covered in [("#[doc(hidden)]", ""), ("internal", "inner")] {
+        let (broken, _) = compare_with(&edited(WITH_INTERNAL, &[covered]), &edits);
+        assert!(broken.iter().any(|line| line.contains("secret was removed")), "{covered:?}: {broken:#?}");
+    }
+}
+
+#[test]
+fn internal_items_that_are_also_public_stay_covered() {
+    for (old, new, expected) in [
+        ("pub shared: u8", "pub shared: u8, pub more: u8", "one::Shared more"),
+        ("First", "First, Second", "one::Alias Second"),
+        ("pub nonce: u8", "pub nonce: u8, pub more: u8", "one::messages::Ping more"),
+        ("returned: u8", "returned: u16", "Returned.returned lost"),
+        ("pub use internal::Shared;", "", "one::Shared was removed"),
+        ("pub struct Record { pub member: String }", "pub struct Record {}", "Record.member was removed"),
+    ] {
+        let (broken, added) = compare_with(WITH_INTERNAL, &[(old, new)]);
+        let is_reported = broken.iter().chain(&added).any(|line| line.contains(expected));
+        assert!(is_reported, "{old} -> {new}: {broken:#?} {added:#?}");
     }
 }
