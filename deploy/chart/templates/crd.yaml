@@ -149,6 +149,11 @@ spec:
                 description: A replicated database whose primary follows the leader.
                 nullable: true
                 properties:
+                  autoRewind:
+                    description: |-
+                      Whether the daemon rewinds this member's copy after a failover that lost no acknowledged commit, so that it
+                      becomes the standby. It needs permission for pods/exec, and never rebuilds a copy.
+                    type: boolean
                   durability:
                     description: Whether commits wait for the other cluster.
                     enum:
@@ -157,6 +162,19 @@ spec:
                     - Asynchronous
                     nullable: true
                     type: string
+                  failoverTimeout:
+                    description: |-
+                      How long the primary may be unable to commit before an in-sync standby takes over. 0s disables this failover.
+                      Default 45s, or health.promoteTimeout if that is shorter.
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be 0s, or between 1s and 24h
+                      rule: >-
+                        duration(self) == duration('0s') || (duration(self) >= duration('1s') &&
+                        duration(self) <= duration('24h'))
                   name:
                     description: >-
                       The name of the database object in this namespace. It must be the same in both
@@ -1019,6 +1037,32 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  commitsStopped:
+                    description: Present in the leader's status while its database cannot commit.
+                    nullable: true
+                    properties:
+                      failoverAt:
+                        description: >-
+                          When the standby takes over, unless commits resume first. Absent if no failover
+                          is scheduled.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      message:
+                        description: The cause, and what ends it.
+                        type: string
+                      reason:
+                        description: PrimaryDown, PrimaryBehind, WaitingForStandby, WaitingForReplica or Promoting.
+                        type: string
+                      since:
+                        description: When commits stopped.
+                        format: date-time
+                        nullable: true
+                        type: string
+                    required:
+                    - message
+                    - reason
+                    type: object
                   durability:
                     default: Synchronous
                     description: The durability that applies while this member leads.
@@ -1045,6 +1089,17 @@ spec:
                           format: int64
                           nullable: true
                           type: integer
+                        mayBeAhead:
+                          description: >-
+                            Whether it may have acknowledged commits that the primary lacks. Present only
+                            in the leader's status.
+                          type: boolean
+                        moveBlocked:
+                          description: |-
+                            Why the database does not move away from a working primary: ReplayPaused, ReplayBehind or ParametersTooLow for a
+                            standby, and ArchiveFailing for the primary.
+                          nullable: true
+                          type: string
                         name:
                           description: The member.
                           type: string
@@ -1069,6 +1124,18 @@ spec:
                     type: string
                   problems:
                     description: What is wrong with the database in this cluster, each with its remedy.
+                    items:
+                      type: string
+                    type: array
+                  restartPending:
+                    description: >-
+                      Whether the operator is about to restart this member's copy, as it does after a
+                      promotion.
+                    type: boolean
+                  warnings:
+                    description: >-
+                      What should be changed in this cluster, each with its remedy. Unlike problems,
+                      these block nothing.
                     items:
                       type: string
                     type: array

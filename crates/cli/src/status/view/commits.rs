@@ -149,7 +149,7 @@ fn is_current(fleet: &FleetView, name: &str) -> bool {
 }
 
 /// The role of `name`'s copy in this status.
-fn own_role<'a>(name: &str, status: &'a MultiClusterStatus) -> Option<&'a str> {
+fn role_in<'a>(name: &str, status: &'a MultiClusterStatus) -> Option<&'a str> {
     let copy = status.database.as_ref()?.members.iter().find(|copy| copy.name == name)?;
     Some(&copy.role)
 }

@@ -71,7 +71,8 @@ impl Wanted {
             spec["postgresql"]["parameters"]["max_connections"] = json!(self.max_connections.to_string());
         }
         if self.has_streaming_probe {
-            spec["probes"]["readiness"] = json!({"type": "streaming", "maximumLag": "32Mi"});
+            spec["probes"]["readiness"] =
+                json!({"type": "streaming", "maximumLag": "32Mi", "periodSeconds": 3});
         }
         if self.has_broken_archive {
             let key = json!({"name": "db-password", "key": "username"});

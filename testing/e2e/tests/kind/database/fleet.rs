@@ -114,7 +114,8 @@ impl Fleet {
 
     /// What `flagship status` says first, for the message of a failure.
     pub(super) async fn summary(&self) -> Result<String> {
-        let status = cli::output(&self.members.each_ref(), &["status"], health::LIMIT).await?;
+        let status =
+            cli::output(&self.members.each_ref(), &["status", "--fail-on-trouble"], health::LIMIT).await?;
         let verb = if status.succeeded { "succeeds" } else { "fails" };
         Ok(format!("status {verb} with {:?}", status.text.lines().next().unwrap_or_default()))
     }

@@ -119,7 +119,8 @@ async fn announced_takeover(
 
 /// Returns the first line of `flagship status`.
 async fn announcement(fleet: &Fleet, leader: &Member) -> Result<String> {
-    let status = cli::output(&fleet.members.each_ref(), &["status"], ANNOUNCEMENT).await?;
+    let status =
+        cli::output(&fleet.members.each_ref(), &["status", "--fail-on-trouble"], ANNOUNCEMENT).await?;
     let line = status.text.lines().next().unwrap_or_default();
     ensure!(!status.succeeded, "status exits 0, and begins with {line:?}");
     let words = line.to_lowercase();
