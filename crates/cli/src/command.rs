@@ -13,7 +13,7 @@ use crate::operator::args::{
 };
 use crate::payload::args::PayloadCommand;
 use crate::pki::args::PkiCommand;
-use crate::protect::args::{ProtectArgs, UnprotectArgs};
+use crate::protect::args::{DatabaseArgs, ProtectArgs, UnprotectArgs};
 use crate::repository::args::RepositoryCommand;
 use crate::witness::WitnessArgs;
 
@@ -125,6 +125,8 @@ pub enum FleetCommand {
     Dashboard(DashboardArgs),
     /// `flagship database`.
     Database(DatabaseCommand),
+    /// `flagship protect` with flags for a database, which the released `ProtectArgs` cannot gain.
+    ProtectDatabase(Box<ProtectArgs>, DatabaseArgs),
 }
 
 // How a `FleetCommand` is typed.
@@ -135,7 +137,12 @@ enum Syntax {
     Connect(Box<ConnectArgs>),
     /// Make a running application fail over to other clusters, without restarting a pod
     #[command(display_order = 0)]
-    Protect(Box<ProtectArgs>),
+    Protect {
+        #[command(flatten)]
+        args: Box<ProtectArgs>,
+        #[command(flatten)]
+        database: DatabaseArgs,
+    },
     /// Turn off failover for an application; it keeps running in its current cluster only
     #[command(display_order = 0)]
     Unprotect(Box<UnprotectArgs>),
@@ -173,7 +180,8 @@ impl FromArgMatches for FleetCommand {
             Syntax::Fleet(FleetSyntax::ForceLead(args)) => Self::ForceLead(args),
             Syntax::Fleet(FleetSyntax::Repository(command)) => Self::Repository(command),
             Syntax::Connect(args) => Self::Connect(args),
-            Syntax::Protect(args) => Self::Protect(args),
+            Syntax::Protect { args, database } if database == DatabaseArgs::default() => Self::Protect(args),
+            Syntax::Protect { args, database } => Self::ProtectDatabase(args, database),
             Syntax::Unprotect(args) => Self::Unprotect(args),
             Syntax::Drain(args) => Self::Drain(args),
             Syntax::Undrain(args) => Self::Undrain(args),

@@ -12,6 +12,7 @@ use crate::command::FleetCommand;
 use crate::exit::{Exit, Stop};
 use crate::hints::Hints;
 use crate::out::print;
+use crate::protect::args::DatabaseArgs;
 use crate::selection::select;
 
 /// An object to write to.
@@ -44,7 +45,12 @@ pub(crate) async fn run(command: &FleetCommand) -> Result<Exit, Stop> {
         FleetCommand::Forget(args) => (args, FORGET_ANNOTATION),
         FleetCommand::ForceLead(args) => return crate::operator::force::run(args).await,
         FleetCommand::Connect(args) => return Box::pin(crate::connect::run(args)).await,
-        FleetCommand::Protect(args) => return Box::pin(crate::protect::run(args)).await,
+        FleetCommand::Protect(args) => {
+            return Box::pin(crate::protect::run(args, &DatabaseArgs::default())).await;
+        }
+        FleetCommand::ProtectDatabase(args, flags) => {
+            return Box::pin(crate::protect::run(args, flags)).await;
+        }
         FleetCommand::Unprotect(args) => return Box::pin(crate::protect::unprotect::run(args)).await,
         FleetCommand::Drain(args) => return Box::pin(crate::operator::drain::run(args)).await,
         FleetCommand::Undrain(args) => return Box::pin(crate::operator::drain::undrain::run(args)).await,

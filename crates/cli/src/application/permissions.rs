@@ -25,12 +25,21 @@ pub(crate) fn role<'a>(
     if kinds.is_empty() {
         return Ok(Vec::new());
     }
-    let edit = payload_binding(&owner.namespace)?;
     let rule =
         |(group, resource)| json!({"apiGroups": [group], "resources": [resource], "verbs": PAYLOAD_VERBS});
-    let name = format!("flagship-payload-{}", owner.name);
+    bound_role("flagship-payload", owner, fleet, &Vec::from_iter(kinds.into_iter().map(rule)))
+}
+
+/// A Role named after the MultiCluster, and its binding to the daemon.
+pub(crate) fn bound_role(
+    prefix: &str,
+    owner: &Owner,
+    fleet: &str,
+    rules: &[Value],
+) -> Result<Vec<Value>, Stop> {
+    let edit = payload_binding(&owner.namespace)?;
+    let name = format!("{prefix}-{}", owner.name);
     let metadata = supporting(owner, fleet, &name);
-    let rules: Vec<Value> = kinds.into_iter().map(rule).collect();
     let role = json!({"apiVersion": RBAC, "kind": "Role", "metadata": metadata, "rules": rules});
     let binding = json!({"apiVersion": RBAC, "kind": "RoleBinding", "metadata": metadata, "subjects": edit["subjects"],
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name}});

@@ -5,6 +5,7 @@ use flagship_types::PeerAddress;
 use kube::api::Patch;
 use serde_json::{Value, json};
 
+use super::address::exposed_at;
 use super::args::ConnectArgs;
 use super::settings::{NAME, PEERS, Setting, WITNESS_ANNOTATION, container};
 use super::site::Site;
@@ -183,31 +184,20 @@ impl<'a> Installer<'a> {
     async fn service_address(&self) -> Polled<PeerAddress> {
         let cluster = &self.site.cluster;
         let service = read(cluster, &self.site.service_name()).await?.unwrap_or_default();
-        let port = &service["spec"]["ports"][0];
-        let (host, port) = match service["spec"]["type"].as_str() {
-            Some("NodePort") => {
-                (node_address(&list(cluster, &kind("v1", "Node"), "", "").await?), &port["nodePort"])
-            }
-            Some("ClusterIP") => {
-                return Err(Stop::new(
-                    Exit::Usage,
-                    format!(
-                        "{}: Flagship's Service is of type ClusterIP, so other clusters cannot reach it: \
-                         pass your gateway's address with --address {}=HOST:PORT",
-                        cluster.context, self.site.name
-                    ),
-                ));
-            }
-            _ => (verify::address(&service).map(Into::into), &port["port"]),
-        };
-        let port = serde_json::from_value(port.clone());
-        let address = host.and_then(|host: String| PeerAddress::parse(&host, port.ok()?).ok());
-        Ok(address.ok_or_else(|| match service["spec"]["type"] == "NodePort" {
-            true => "no ready node has an internal IP address".into(),
-            false => {
-                "no load balancer has assigned one yet; if the cluster has none, use --service-type NodePort"
-                    .into()
-            }
+        if service["spec"]["type"] == "ClusterIP" {
+            return Err(Stop::new(
+                Exit::Usage,
+                format!(
+                    "{}: Flagship's Service is of type ClusterIP, so other clusters cannot reach it: \
+                     pass your gateway's address with --address {}=HOST:PORT",
+                    cluster.context, self.site.name
+                ),
+            ));
+        }
+        let address = exposed_at(cluster, &service, &service["spec"]["ports"][0]).await?;
+        Ok(address.map_err(|missing| match service["spec"]["type"] == "NodePort" {
+            true => missing,
+            false => format!("{missing}; if the cluster has none, use --service-type NodePort"),
         }))
     }
 
@@ -352,12 +342,4 @@ fn installed_annotations(site: &Site) -> Vec<(String, String)> {
 fn is_installed_by_connect(deployment: &Value) -> bool {
     items(&deployment["metadata"]["managedFields"])
         .any(|entry| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply")
-}
-
-fn node_address(nodes: &[Value]) -> Option<String> {
-    let is_ready = |node: &&Value| {
-        items(&node["status"]["conditions"]).any(|one| one["type"] == "Ready" && one["status"] == "True")
-    };
-    let mut addresses = nodes.iter().filter(is_ready).flat_map(|node| items(&node["status"]["addresses"]));
-    addresses.find(|one| one["type"] == "InternalIP")?["address"].as_str().map(Into::into)
 }

@@ -1,6 +1,7 @@
 //! `flagship connect`: from empty clusters to daemons that have reached each other. Every step starts from what the clusters
 //! have, so it can be repeated, interrupted, or run again with a further cluster.
 
+pub(crate) mod address;
 pub(crate) mod args;
 mod identities;
 mod installation;

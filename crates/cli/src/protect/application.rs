@@ -8,6 +8,7 @@ use flagship_payload::ObjectId;
 use serde_json::{Value, json};
 
 use super::args::ProtectArgs;
+use super::database::Database;
 use super::namespace::Objects;
 use super::roots::Roots;
 use super::selection::{
@@ -36,16 +37,18 @@ impl Application {
         roots: &Roots,
         from: &Site,
         standbys: &[Site],
+        database: Option<&Database>,
     ) -> Result<Self, Stop> {
+        let of_database = database.map(Database::needs).unwrap_or_default();
         let (release, mut selection) = match &from.state {
             Some(state) => resumed(roots, from, state).await?,
-            None => selected(args, roots, from, standbys).await?,
+            None => selected(args, roots, from, standbys, database).await?,
         };
         let mut copies = Vec::new();
         for standby in standbys {
             copies.push(match standby.state {
                 Some(_) => Vec::new(),
-                None => missing(args, from, standby, &release, &mut selection).await?,
+                None => missing(args, from, standby, &release, &mut selection, &of_database).await?,
             });
         }
         refuse(&selection.errors)?;
@@ -62,7 +65,7 @@ impl Application {
             ))?;
         }
         selection.warnings.iter().try_for_each(|warning| say(&format!("warning: {warning}")))?;
-        Ok(Self { release, left_out: selection.left_out.into_keys().collect(), copies })
+        Ok(Self { release, left_out: selection.left_out.into_keys().chain(of_database).collect(), copies })
     }
 
     pub(super) fn has_volumes(&self) -> bool {
@@ -107,6 +110,7 @@ async fn selected(
     roots: &Roots,
     from: &Site,
     standbys: &[Site],
+    database: Option<&Database>,
 ) -> Result<(Release, Selection), Stop> {
     let (namespace, context) = (from.namespace(), from.member.context());
     let mut live = namespace.objects(roots).await?;
@@ -139,6 +143,11 @@ async fn selected(
     namespace.add_dependencies(&mut live, &attached.payload).await?;
     let facts = Facts { live: &live, fleets, needed_by_fleets, take_over };
     let mut selection = facts.complete(attached);
+    for id in database.map(Database::needs).unwrap_or_default() {
+        if selection.payload.remove(&id).is_some() || selection.left_out.contains_key(&id) {
+            selection.left_out.insert(id, "the database also uses it".into());
+        }
+    }
     for standby in standbys {
         for id in Vec::from_iter(
             selection.payload.keys().filter(|id| is_supporting(id) && live.contains_key(id)).cloned(),
@@ -153,12 +162,16 @@ async fn selected(
     for id in selection.left_out.keys().filter(|id| !live.contains_key(id)) {
         selection.errors.push(format!("{id} cannot be part of the payload: create it with kubectl first"));
     }
-    if selection.payload.keys().all(is_supporting) {
+    let has_workload = !selection.payload.keys().all(is_supporting);
+    if !has_workload && database.is_none() {
         selection.errors.push("it has no workload: name one, as in deploy/NAME".into());
     }
     refuse(&selection.errors)?;
     let mut release = Release::default();
-    facts.manifests(&selection).into_iter().for_each(|manifest| release.insert(manifest, &roots.namespace));
+    let placeholder = database.filter(|_| !has_workload).map(Database::placeholder);
+    for manifest in facts.manifests(&selection).into_iter().chain(placeholder) {
+        release.insert(manifest, &roots.namespace);
+    }
     Ok((release, selection))
 }
 
@@ -169,6 +182,7 @@ async fn missing(
     standby: &Site,
     release: &Release,
     selection: &mut Selection,
+    of_database: &BTreeSet<ObjectId>,
 ) -> Result<Vec<Value>, Stop> {
     let (name, there) = (&standby.member.name, standby.namespace());
     let mut copies = Vec::new();
@@ -188,7 +202,7 @@ async fn missing(
             ));
         }
     }
-    for id in selection.left_out.keys() {
+    for id in selection.left_out.keys().filter(|id| !of_database.contains(id)) {
         let Some(object) = from.namespace().get(id).await? else { continue };
         // The standby's default account gets the pull secrets of this one.
         if there.get(id).await?.is_some() && !is_default_account(id) {

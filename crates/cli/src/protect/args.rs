@@ -14,7 +14,7 @@ use crate::writer::WriterArgs;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true).multiple(true))]
 pub struct ProtectArgs {
-    /// The workloads of the application, as in deploy/shop
+    /// The workloads of the application, as in deploy/shop, and its CloudNativePG database, as in cluster/db
     #[arg(value_name = "KIND/NAME", group = "what")]
     pub resources: Vec<String>,
     /// Select them by label, as in app=shop
@@ -63,6 +63,15 @@ impl ProtectArgs {
         let contexts = std::iter::once(&self.from).chain(&self.to).cloned().collect();
         ClusterArgs { contexts, ..self.login.clusters() }
     }
+}
+
+/// The flags of `flagship protect` for a database.
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+#[non_exhaustive]
+pub struct DatabaseArgs {
+    /// Let the daemon rewind the database's old primary after a failover that lost no commit, and grant it pods/exec
+    #[arg(long)]
+    pub auto_rewind: bool,
 }
 
 /// `spec.election.mode`.

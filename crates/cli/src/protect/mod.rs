@@ -5,6 +5,7 @@
 
 mod application;
 pub(crate) mod args;
+mod database;
 mod election;
 mod guard;
 mod namespace;
@@ -36,7 +37,8 @@ use crate::install::reach_one;
 use crate::install::render::payload_binding;
 use crate::writer::{WriterArgs, say};
 use application::Application;
-use args::ProtectArgs;
+use args::{DatabaseArgs, ProtectArgs};
+use database::Database;
 use roots::Roots;
 use site::Site;
 
@@ -49,12 +51,13 @@ struct Protection<'a> {
     /// The one in which the application runs comes first.
     sites: Vec<Site>,
     application: Application,
+    database: Option<Database>,
     fleet: String,
     election: Value,
 }
 
-pub(crate) async fn run(args: &ProtectArgs) -> Result<Exit, Stop> {
-    let protection = Protection::plan(args).await?;
+pub(crate) async fn run(args: &ProtectArgs, flags: &DatabaseArgs) -> Result<Exit, Stop> {
+    let protection = Box::pin(Protection::plan(args, flags)).await?;
     match &args.writer.export {
         Some(dir) => protection.export(dir).await?,
         None => protection.apply().await?,
@@ -64,10 +67,10 @@ pub(crate) async fn run(args: &ProtectArgs) -> Result<Exit, Stop> {
 
 impl<'a> Protection<'a> {
     /// Changes nothing.
-    async fn plan(args: &'a ProtectArgs) -> Result<Self, Stop> {
+    async fn plan(args: &'a ProtectArgs, flags: &DatabaseArgs) -> Result<Self, Stop> {
         let from = reach_one(&args.clusters(), &args.from).await?;
         let kinds = catalog(&from).await?;
-        let roots = Roots::of(args, &kinds, from.namespace.as_deref().unwrap_or_default())?;
+        let mut roots = Roots::of(args, &kinds, from.namespace.as_deref().unwrap_or_default())?;
         let owner = Owner { namespace: roots.namespace.clone(), name: roots.name.clone() };
         let mut sites = vec![Site::read(from, kinds, &owner, &args.writer).await?];
         for context in &args.to {
@@ -83,7 +86,8 @@ impl<'a> Protection<'a> {
             sites.push(site);
         }
         let election = election(args, &sites)?;
-        let application = Application::find(args, &roots, &sites[0], &sites[1..]).await?;
+        let database = Database::plan((args, flags), &mut roots, &sites, &election).await?;
+        let application = Application::find(args, &roots, &sites[0], &sites[1..], database.as_ref()).await?;
         for (at, site) in sites.iter().enumerate().filter(|(_, site)| site.state.is_none()) {
             site.try_payload(&application.release, at == 0).await?;
         }
@@ -95,7 +99,14 @@ impl<'a> Protection<'a> {
                  are empty unless you replicate or restore its data there. The PVCs that it leaves behind are kept.",
             )?;
         }
-        Ok(Self { args, sites, application, fleet: format!("{}/{}", owner.namespace, owner.name), election })
+        Ok(Self {
+            args,
+            sites,
+            application,
+            database,
+            fleet: format!("{}/{}", owner.namespace, owner.name),
+            election,
+        })
     }
 
     /// A new MultiCluster, with these fields for its payload.
@@ -165,13 +176,23 @@ impl<'a> Protection<'a> {
             permissions::grant(writer, cluster, &self.role(site)?).await?;
             payloads.push((at, release.store(writer, cluster, owner, &self.fleet).await?));
         }
-        for (at, payload) in payloads.iter().rev() {
+        let database = match &self.database {
+            Some(database) => Some((database, Box::pin(database.prepare(writer)).await?)),
+            None => None,
+        };
+        for (at, payload) in payloads.iter_mut().rev() {
+            if let Some((database, addresses)) = &database {
+                merge(payload, &database.spec(*at, addresses));
+            }
             writer.create(&self.sites[*at].member.cluster, &self.manifest(*at, payload)).await?;
         }
         for site in self.sites.iter().filter(|site| site.state.is_some() && self.args.mode.is_some()) {
             site.member
                 .update(writer, &json!({"spec": {"election": self.election}}), "has new election settings")
                 .await?;
+        }
+        if let Some((database, addresses)) = &database {
+            database.attach(writer, addresses).await?;
         }
         if writer.dry_run {
             self.guard().await?;
@@ -188,6 +209,9 @@ impl<'a> Protection<'a> {
         }
         let standbys: Vec<&Member> =
             self.sites.iter().map(|site| &site.member).filter(|one| one.name != leader.name).collect();
+        if let Some(database) = &self.database {
+            database.wait_until_in_sync(writer, leader).await?;
+        }
         for standby in &standbys {
             standby.wait_until_standing_by(writer).await?;
         }
@@ -218,6 +242,7 @@ impl<'a> Protection<'a> {
         let hints = Hints::new(&self.args.clusters()).of_fleet(Some(&self.fleet));
         let standbys = listed(standbys.iter().map(|one| &one.name));
         say(&format!("Protected: {} runs in {}, and {standbys} can take over.", self.fleet, leader.name))?;
+        self.database.iter().try_for_each(Database::next_steps)?;
         say(&hints.complete("Flagship now reverts edits made with kubectl. To release a change: flagship payload apply -f FILE"))?;
         say(&hints.complete("To rehearse a failover, which interrupts the application twice: flagship drill"))
     }
@@ -228,6 +253,13 @@ impl<'a> Protection<'a> {
             site.state.as_ref().is_some_and(|state| state.holds(ConditionType::Ready) == Some("Leading"))
         };
         let is_adopted = self.sites.iter().any(applied);
+        let database = match &self.database {
+            Some(database) => match database.addresses().await? {
+                Some(addresses) => Some((database, addresses)),
+                None => return self.export_services(dir, database),
+            },
+            None => None,
+        };
         for (at, site) in self.sites.iter().enumerate() {
             let Member { name, owner, cluster } = &site.member;
             let release = match &site.state {
@@ -240,6 +272,9 @@ impl<'a> Protection<'a> {
                 .as_ref()
                 .map_or_else(|| self.manifest(at, &payload), |state| state.manifest(&payload));
             merge(&mut member["spec"]["election"], &self.election);
+            if let Some((database, addresses)) = &database {
+                merge(&mut member["spec"], &database.spec(at, addresses));
+            }
             if is_adopted && site.state.as_ref().is_none_or(|state| state.has(ADOPTING_ANNOTATION)) {
                 merge(&mut member, &Self::finished());
             }
@@ -268,6 +303,10 @@ impl<'a> Protection<'a> {
                 &Vec::from_iter([member].into_iter().chain(secret)),
             )?;
         }
+        if let Some((database, addresses)) = &database {
+            database.export(&self.args.writer, dir, addresses)?;
+            database.advise_on_export().await?;
+        }
         say(match is_adopted {
             true => "The application is adopted. Once these files are applied, the standbys can take over.",
             false => {
@@ -275,6 +314,25 @@ impl<'a> Protection<'a> {
                       them, wait until the application is adopted, then export again and apply the result."
             }
         })
+    }
+
+    /// A commit before those two, because the copies of a database need each other's addresses.
+    fn export_services(&self, dir: &Path, database: &Database) -> Result<(), Stop> {
+        for (at, Site { member, .. }) in self.sites.iter().enumerate() {
+            let namespace = self.copies(at).iter().filter(|copy| copy["kind"] == "Namespace");
+            let file = format!("{}.namespace", member.owner.namespace);
+            self.args.writer.export(
+                dir,
+                &member.name,
+                &file,
+                &Vec::from_iter(namespace.map(never_pruned)),
+            )?;
+        }
+        database.export_services(&self.args.writer, dir)?;
+        say(
+            "Not protected yet: these files only expose the database to the other cluster. Apply them, wait until the \
+             Services have addresses, then export again.",
+        )
     }
 }
 

@@ -1,7 +1,8 @@
 //! `flagship unprotect`: removes a fleet and leaves its application running in the leader's cluster.
 //!
 //! The order keeps it running, and only there: first nobody else may lead; then the leader stops depending on votes; then
-//! the standbys go; the leader goes last, and orphans its payload. Before all that, the guard is removed.
+//! the standbys go; the leader goes last, and orphans its payload. Before all that, the guard is removed. A database
+//! is released once nobody else may lead.
 
 use std::path::Path;
 
@@ -13,6 +14,7 @@ use flagship_types::Callsign;
 use serde_json::{Value, json};
 
 use super::args::UnprotectArgs;
+use super::database::removal::{DatabaseRemoval, keep_reachable};
 use super::guard::GuardRemoval;
 use crate::application::member::{ADOPTING_ANNOTATION, Member, State, unlisted};
 use crate::application::objects::{
@@ -63,6 +65,10 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
         Err(stop) => return Err(stop),
     };
     let removal = Removal::plan(&scene, writer).await?;
+    let database = match &removal.leader {
+        Some(leader) => DatabaseRemoval::plan(&removal.members, leader)?,
+        None => None,
+    };
     if let Some(guard) = GuardRemoval::plan(&removal.members)? {
         if let Some(dir) = &writer.export {
             return guard.export(writer, dir).map(|()| Exit::Success);
@@ -71,9 +77,15 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
         removal.refuse_if_moved().await?;
     }
     if let Some(dir) = &writer.export {
+        if let Some(database) = &database {
+            return database.export(writer, dir).map(|()| Exit::Success);
+        }
+        if let Some((leader, state)) = removal.leader() {
+            keep_reachable(writer, leader, state).await?;
+        }
         return removal.export(dir).map(|()| Exit::Success);
     }
-    removal.run().await?;
+    removal.run(database.as_ref()).await?;
     let fleet = scene.view.callsign.parse().unwrap_or_else(|_| wanted.clone());
     clean_up(writer, clusters, &fleet).await?;
     removal.report().map(|()| Exit::Success)
@@ -149,13 +161,16 @@ impl<'a> Removal<'a> {
         Ok(())
     }
 
-    async fn run(&self) -> Result<(), Stop> {
+    async fn run(&self, database: Option<&DatabaseRemoval<'_>>) -> Result<(), Stop> {
         let writer = self.writer;
         for (standby, _) in self.standbys() {
             standby.update(writer, &json!({"spec": {"candidate": false}}), "may no longer take over").await?;
         }
         for (standby, _) in self.standbys() {
             self.wait_until_out_of_the_running(standby).await?;
+        }
+        if let Some(database) = database {
+            database.run(writer).await?;
         }
         if let Some((leader, _)) = self.leader() {
             self.free_from_votes(leader).await?;
@@ -175,6 +190,7 @@ impl<'a> Removal<'a> {
         }
         let Some((leader, _)) = self.leader() else { return Ok(()) };
         let Some(state) = leader.read().await? else { return Ok(()) };
+        keep_reachable(writer, leader, &state).await?;
         let inventory = state.status.inventory.iter().map(|entry| ObjectId {
             group: entry.group.clone(),
             kind: entry.kind.clone(),

@@ -13,6 +13,7 @@ mod install;
 mod many_fleets;
 mod operator;
 mod payload;
+mod protect_database;
 mod reference;
 mod repair;
 mod repository;

@@ -12,6 +12,7 @@
 mod adoption;
 mod control_plane;
 mod database;
+mod database_setup;
 mod egress;
 mod fault;
 mod guard;
@@ -78,6 +79,11 @@ fn adoption_restarts_no_pod_and_survives_interruptions() {
 #[test]
 fn database_loses_no_commit() {
     alone(database::run());
+}
+
+#[test]
+fn example_of_a_database_can_be_pasted() {
+    alone(database_setup::run());
 }
 
 fn alone(series: impl Future<Output = Result<()>>) {

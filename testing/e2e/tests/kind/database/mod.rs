@@ -14,7 +14,7 @@ mod outages;
 mod restarts;
 mod rewinds;
 mod settings;
-mod setup;
+pub(crate) mod setup;
 mod stalls;
 mod timeline;
 

@@ -17,7 +17,7 @@ use crate::witness::Witness;
 const VOLUMES: usize = 12;
 
 /// Also removes the members and databases of an earlier run.
-pub(super) async fn prepare(sites: [&Site; 2]) -> Result<()> {
+pub(crate) async fn prepare(sites: [&Site; 2]) -> Result<()> {
     if variable("KIND_NO_RELOAD").is_err() {
         harness(None).await?;
     }
