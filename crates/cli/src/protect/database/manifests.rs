@@ -47,9 +47,14 @@ pub(super) fn with_entries(list: &Value, key: &str, entries: impl IntoIterator<I
 /// The readiness probe that several instances need, unless the Cluster has it.
 pub(super) fn readiness(cluster: &Value) -> Option<Value> {
     let (spec, probe) = (&cluster["spec"], &cluster["spec"]["probes"]["readiness"]);
-    let lag = Some(&probe["maximumLag"]).filter(|lag| !lag.is_null());
-    (spec["instances"].as_u64() >= Some(3) && (probe["type"] != "streaming" || lag.is_none()))
-        .then(|| json!({"type": "streaming", "maximumLag": lag.unwrap_or(&json!("32Mi"))}))
+    let mut wanted = json!({"type": "streaming"});
+    if probe["maximumLag"].is_null() {
+        wanted["maximumLag"] = "32Mi".into();
+    }
+    if !matches!(probe["periodSeconds"].as_u64(), Some(1..=3)) {
+        wanted["periodSeconds"] = 3.into();
+    }
+    (spec["instances"].as_u64() >= Some(3) && super::changes(probe, &wanted)).then_some(wanted)
 }
 
 /// The merge patch with which a Cluster can follow its peer.

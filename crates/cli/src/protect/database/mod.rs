@@ -164,7 +164,7 @@ impl Database {
         if manifests::readiness(first).is_some() {
             say(
                 "spec.probes.readiness becomes streaming, so that commits do not wait for a local replica that is \
-                 stuck. The operator may roll the database's pods for that.",
+                 stuck. The operator rolls the database's pods for that, including the primary.",
             )?;
         }
         notes.iter().try_for_each(|note| say(note))

@@ -147,10 +147,13 @@ async fn node_ports_several_instances_and_another_storage_class_are_handled() {
     let spec =
         json!({"instances": 3, "storage": {"storageClass": "fast"}, "externalClusters": [{"name": "old"}]});
     pair.api("east").merge(CLUSTER, &json!({"spec": spec}));
-    assert_says(&pair.run(PROTECT).await, &["roll the database's pods", "lacks the StorageClass"]);
+    assert_says(&pair.run(PROTECT).await, &["rolls the database's pods", "lacks the StorageClass"]);
     let [east, west] = ["east", "west"].map(|name| pair.get(name, CLUSTER)["spec"].take());
     for spec in [&east, &west] {
-        assert_eq!(spec["probes"], json!({"readiness": {"type": "streaming", "maximumLag": "32Mi"}}));
+        assert_eq!(
+            spec["probes"],
+            json!({"readiness": {"type": "streaming", "maximumLag": "32Mi", "periodSeconds": 3}})
+        );
     }
     assert_eq!([&east["storage"]["storageClass"], &west["storage"]["storageClass"]], ["fast", "standard"]);
     assert_eq!(east["externalClusters"][0]["name"], "old");
