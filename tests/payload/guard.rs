@@ -1,11 +1,11 @@
 //! The guard's changes to templates and pods, as a real API server takes them.
 
-use flagship_payload::{Census, GuardConfig, GuardedPod, Plan, Purpose};
+use flagship_payload::{Census, GuardConfig, GuardTrial, GuardedPod, Plan, Purpose};
 use flagship_types::Term;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, OPTIONS, Open, owned_by, until};
+use crate::bench::{Bench, OPTIONS, Open, definition, owned_by, until};
 
 fn template() -> Value {
     let resources = json!({"requests": {"cpu": "10m"}, "limits": {"memory": "64Mi"}});
@@ -166,4 +166,126 @@ pub(crate) async fn jobs_keep_the_guard_that_they_have(client: &kube::Client) {
         Vec::from_iter(census(&bench).await.guarded_workloads.into_iter().map(|id| id.name)),
         ["daily-1"]
     );
+}
+
+/// Runs the trial of the payload's workload, and plays a kubelet on which every probe passes. Returns the trial pod.
+async fn try_guard(bench: &Bench, payload: &str) -> Result<Value, String> {
+    until("pods are admitted", async || !bench.names("ServiceAccount").await.is_empty()).await;
+    let plan = bench.plan(payload, false).await.unwrap();
+    let trial = GuardTrial::of(plan.workloads_to_guard().next().unwrap(), &config()).unwrap();
+    let (pods, trials) =
+        (bench.objects("v1", "Pod"), ListParams::default().labels("kube-vip.io/guard-trial"));
+    let ended =
+        json!({"name": "flagship-guard", "image": config().image, "state": {"terminated": {"exitCode": 0}}});
+    let passed = Patch::Merge(json!({"status": {"containerStatuses": [ended]}}));
+    let mut last = Value::Null;
+    let kubelet = async {
+        loop {
+            for pod in pods.list(&trials).await.unwrap() {
+                if pod.data["status"]["phase"] == "Running" && pod.metadata.deletion_timestamp.is_none() {
+                    last = json!(pod);
+                    pods.patch_status(&pod.metadata.name.unwrap(), &PatchParams::default(), &passed)
+                        .await
+                        .unwrap();
+                }
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+    };
+    let result = tokio::select! {
+        result = bench.cluster.try_guard(&plan, &trial, 0) => result,
+        () = kubelet => unreachable!(),
+    };
+    bench.cluster.delete_guard_trials(&bench.owner, &bench.owner.namespace).await.unwrap();
+    until("the trial pods are gone", async || pods.list(&trials).await.unwrap().items.is_empty()).await;
+    result.map(|()| last).map_err(|error| error.to_string())
+}
+
+/// Changes the pods whose annotation `inject` asks for it.
+const INJECTOR: &str = "
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata: {name: pt-injector}
+spec:
+  reinvocationPolicy: Never
+  matchConstraints:
+    resourceRules: [{apiGroups: [''], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
+  variables: [{name: inject, expression: \"object.metadata.?annotations.?inject.orValue('')\"}]
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >-
+        variables.inject == 'share' ? [JSONPatch{op: 'add', path: '/spec/shareProcessNamespace', value: true}]
+        : variables.inject == 'wrap' ? [JSONPatch{op: 'add', path: '/spec/containers/0/command/0', value: '/tini'}]
+        : variables.inject == 'root' ? [JSONPatch{op: 'add', path: '/spec/securityContext/runAsUser', value: 0}]
+        : variables.inject == 'zone' ? [JSONPatch{op: 'add', path: '/metadata/labels/zone', value: 'dmz'},
+            JSONPatch{op: 'add', path: '/spec/nodeSelector', value: {'kubernetes.io/os': 'linux'}}]
+        : []
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata: {name: pt-injector}
+spec: {policyName: pt-injector}
+";
+
+pub(crate) async fn a_trial_fails_if_admission_breaks_the_guard(client: &kube::Client) {
+    let injector = Bench::new(client, "pt-guard-injector").await;
+    let bench = Bench::new(client, "pt-guard-admission").await;
+    injector.run(INJECTOR, 1).await;
+    let workload = |inject: &str, replicas: u8| {
+        let mut template = template();
+        template["metadata"]["annotations"]["inject"] = inject.into();
+        let spec =
+            json!({"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template});
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "web"}, "spec": spec})
+    };
+    let mut pod = workload("share", 1)["spec"]["template"].take();
+    pod["metadata"]["name"] = "pod".into();
+    let (pod, dry_run) =
+        (serde_json::from_value(pod).unwrap(), PostParams { dry_run: true, ..Default::default() });
+    until("the policy applies", async || {
+        let admitted = bench.objects("v1", "Pod").create(&dry_run, &pod).await;
+        admitted.is_ok_and(|pod| pod.data["spec"]["shareProcessNamespace"] == true)
+    })
+    .await;
+
+    // Its own pod is refused with or without the guard, so a dry run of that shows nothing.
+    let mut refused = workload("share", 1);
+    refused["spec"]["template"]["spec"]["priorityClassName"] = "absent".into();
+    for (workload, cause) in [
+        (workload("share", 1), "shareProcessNamespace"),
+        (workload("share", 0), "shareProcessNamespace"),
+        (refused, "shareProcessNamespace"),
+        (workload("wrap", 1), "command of container web"),
+        (workload("root", 1), "runAsUser"),
+    ] {
+        let error = try_guard(&bench, &workload.to_string()).await.expect_err(cause);
+        assert!(error.contains(cause), "{error}");
+    }
+    let pod = try_guard(&bench, &workload("zone", 1).to_string()).await.unwrap();
+    assert_eq!(pod["metadata"]["labels"]["zone"], "dmz", "network policies select by the admitted labels");
+    assert_eq!(pod["spec"]["nodeSelector"], json!({"kubernetes.io/os": "linux"}));
+    assert!(pod["metadata"]["labels"]["kube-vip.io/guard"].is_null());
+    injector.delete_all().await.unwrap();
+}
+
+pub(crate) async fn a_trial_needs_the_payloads_own_policies_in_place(client: &kube::Client) {
+    let cni = Bench::new(client, "pt-guard-cni").await;
+    cni.run(&definition("cilium.io", "CiliumNetworkPolicy"), 1).await;
+    let bench = Bench::new(client, "pt-guard-egress").await;
+    let payload = |direction: &str, rule: Value| {
+        let policy = json!({"apiVersion": "cilium.io/v1", "kind": "CiliumNetworkPolicy", "metadata": {"name": "deny"},
+            "spec": {"endpointSelector": {}, direction: [rule]}});
+        format!("---\n{}\n---\n{policy}", deployment())
+    };
+    try_guard(&bench, &payload("ingress", json!({}))).await.unwrap();
+
+    let is_named = |error: String| error.contains("CiliumNetworkPolicy.cilium.io pt-guard-egress/deny");
+    let (open, closed) =
+        (payload("egress", json!({"toEntities": ["cluster"]})), payload("egress", json!({})));
+    assert!(try_guard(&bench, &closed).await.is_err_and(is_named), "a standby lacks the policy");
+    bench.run(&open, 1).await;
+    try_guard(&bench, &open).await.unwrap();
+    assert!(try_guard(&bench, &closed).await.is_err_and(is_named), "the edit has not been applied");
+    bench.delete_all().await.unwrap();
 }

@@ -50,6 +50,8 @@ const APPLYING: &[Case] = cases![
     others::fields_of_others_are_theirs,
     others::what_comes_along_is_no_reason_to_refuse,
     guard::is_added_counted_and_removed,
+    guard::a_trial_fails_if_admission_breaks_the_guard,
+    guard::a_trial_needs_the_payloads_own_policies_in_place,
     guard::jobs_keep_the_guard_that_they_have,
     guard::the_policy_guards_an_operators_pod_like_a_template,
 ];

@@ -67,3 +67,12 @@ pub use status::serving::{Availability, PodReason, Workload, WorkloadCache};
 pub use warm::Warmth;
 // Their names in the first release.
 pub use {client::permits::Permits as Gate, flagship_types::WritePermit as Permit};
+
+/// For the crates of this workspace, and unstable.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::guard::blocked::BlockedPod;
+    pub use crate::guard::policies::PodPolicies;
+    pub use crate::guard::trial_node::TrialNode;
+    pub use crate::guard::trial_run::PreparedTrial;
+}

@@ -28,13 +28,13 @@ pub(crate) fn guarded(view: &View<'_>) -> Option<Condition> {
     let mut gaps = Vec::from_iter(report.blocker.clone());
     gaps.extend(report.config.clone().and_then(Result::err).map(|why| Gap::new("GuardUnavailable", why)));
     gaps.extend(match runs {
-        true => running_gaps(report, view.commands.namespace),
+        true => running_gaps(report),
         false => report.untried.clone().unwrap_or_else(|| vec![Gap::pending()]),
     });
     gaps.dedup();
     let Some(reason) = gaps.first().map(|gap| gap.reason) else {
         return Some(match runs {
-            true => Condition::new(which, true, "AllPodsGuarded", count(&report.status)),
+            true => Condition::new(which, true, "AllPodsGuarded", all_guarded(report)),
             false => Condition::new(
                 which,
                 true,
@@ -48,10 +48,23 @@ pub(crate) fn guarded(view: &View<'_>) -> Option<Condition> {
     Some(Condition::new(which, false, reason, count + &clauses(&causes, MAX_CAUSES)))
 }
 
-fn running_gaps(report: &GuardReport, namespace: &str) -> Vec<Gap> {
+/// Running pods keep their guard when a later trial fails.
+fn all_guarded(report: &GuardReport) -> String {
+    let failures = report.untried.iter().flatten().filter(|gap| gap.reason == "TrialFailed");
+    match Vec::from_iter(failures.map(|gap| &gap.message)).as_slice() {
+        [] => count(&report.status),
+        failures => format!(
+            "{}, but new ones may not start: {}",
+            count(&report.status),
+            clauses(failures, MAX_CAUSES)
+        ),
+    }
+}
+
+fn running_gaps(report: &GuardReport) -> Vec<Gap> {
     let mut gaps = report.skipped.clone();
     if let Some(census) = &report.census {
-        gaps.extend(report.proven_for_operators(namespace).err().filter(|_| census.has_unguarded_operator));
+        gaps.extend(report.operator_gap.clone().filter(|_| census.has_unguarded_operator));
         gaps.extend(
             census.gaps.iter().chain(&census.unguarded_pods).map(|why| Gap::new("UnguardedPods", why)),
         );

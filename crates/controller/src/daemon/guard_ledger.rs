@@ -144,6 +144,14 @@ impl Ledger {
         self.existing().filter(|entry| entry.heard.is_none() && !entry.pod.is_revoked).map(|entry| &entry.pod)
     }
 
+    /// Those that a kubelet has reported on, and that have requested no permit for this long.
+    pub(crate) fn silent(&self, time: Duration, now: Instant) -> impl Iterator<Item = &GuardedPod> {
+        let is_silent = move |entry: &&Entry| {
+            entry.pod.is_reported && now.since(entry.heard.unwrap_or(entry.first_seen)) >= time
+        };
+        self.existing().filter(is_silent).map(|entry| &entry.pod)
+    }
+
     pub(crate) fn lost_nodes(&self) -> Vec<String> {
         self.lost_nodes.keys().cloned().collect()
     }

@@ -1,13 +1,17 @@
 use serde_json::{Value, json};
 
+use super::admission::breakage;
+use super::blocked::BlockedPod;
 use super::census::Census;
 use super::pod::GuardedPod;
-use super::trial::{is_node_full, verdict};
+use super::policies::PodPolicies;
+use super::trial_run::verdict;
 use crate::apply::check::immutable_field;
 use crate::model::error::ApiError;
 use crate::model::guard::{GuardConfig, allow_permits, inject, obstacles, strip};
 use crate::model::object::ObjectId;
 use crate::model::observer::Verb;
+use crate::{Catalog, Kind, Owner, Plan, Reach, SourceText, parse};
 
 fn template() -> Value {
     json!({
@@ -132,21 +136,109 @@ fn only_the_kubelet_ends_a_pod() {
 }
 
 #[test]
-fn a_trial_is_judged_by_its_container() {
+fn only_a_fault_of_the_guard_fails_a_trial() {
     let pod = |state| json!({"metadata": {"name": "t"}, "status": {"containerStatuses": [{"name": "flagship-guard", "state": state}]}});
-    assert_eq!(verdict(&pod(json!({"terminated": {"exitCode": 0}})), false), Some(Ok(())));
+    let waiting = |reason| pod(json!({"waiting": {"reason": reason}}));
+    let rejected =
+        |reason| json!({"metadata": {"name": "t"}, "status": {"phase": "Failed", "reason": reason}});
     let silent = pod(json!({"terminated": {"exitCode": 1, "message": "no answer\n"}}));
-    assert_eq!(verdict(&silent, false), Some(Err("no answer".into())));
-    let pulling = pod(json!({"waiting": {"reason": "ImagePullBackOff"}}));
-    assert_eq!(verdict(&pulling, false), None);
-    assert_eq!(verdict(&pulling, true), Some(Err("pod t: ImagePullBackOff".into())));
+    for (pod, is_late, expected) in [
+        (pod(json!({"terminated": {"exitCode": 0}})), false, "Some(Ok(()))"),
+        (silent, false, "Some(Err(Failed(\"no answer\""),
+        (waiting("ImagePullBackOff"), false, "None"),
+        (waiting("ImagePullBackOff"), true, "Some(Err(Failed(\"pod t: ImagePullBackOff\""),
+        (waiting("ContainerCreating"), true, "Some(Err(Inconclusive"),
+        (rejected("OutOfcpu"), false, "Some(Err(NodeFull"),
+        (rejected("OutOfpods"), false, "Some(Err(NodeFull"),
+        (rejected("Evicted"), false, "Some(Err(Inconclusive"),
+        (Value::Null, false, "Some(Err(Inconclusive"),
+    ] {
+        let verdict = format!("{:?}", verdict(&pod, is_late));
+        assert!(verdict.starts_with(expected), "{pod}: {verdict}");
+    }
 }
 
 #[test]
-fn a_full_node_is_recognized_by_the_kubelets_reason() {
-    for (reason, is_full) in [("OutOfcpu", true), ("OutOfpods", true), ("DeadlineExceeded", false)] {
-        let pod = json!({"status": {"phase": "Failed", "reason": reason}});
-        assert_eq!(is_node_full(&pod), is_full, "{reason}");
+fn changes_at_admission_that_break_the_guard_are_named() {
+    let sent = guarded(template()).unwrap();
+    let installer = &sent["spec"]["initContainers"][0];
+    let sidecar = json!({"name": "istio-init"});
+    for (path, value, expected) in [
+        ("/spec/initContainers", json!([sidecar, installer]), None),
+        ("/spec/initContainers/0/image", json!("mirror/flagship:1"), None),
+        ("/spec/containers/0/command/5", json!("vault-env"), None),
+        ("/spec/containers/0/command/0", json!("tini"), Some("command of container db")),
+        ("/spec/containers/0/volumeMounts", json!([]), Some("no longer mounts")),
+        ("/spec/initContainers", json!([sidecar]), Some("is removed")),
+        ("/spec/initContainers", json!([sent["spec"]["containers"][0], installer]), Some("starts before")),
+        ("/spec/initContainers/0/env", json!([]), Some("POD_UID")),
+        ("/metadata/labels", json!({"app": "db"}), Some("label")),
+    ] {
+        let mut admitted = sent.clone();
+        *admitted.pointer_mut(path).unwrap() = value;
+        match (breakage(&sent, &admitted), expected) {
+            (Some(found), Some(expected)) => assert!(found.contains(expected), "{found}"),
+            (found, expected) => assert_eq!(found.as_deref(), expected, "{path}"),
+        }
+    }
+}
+
+#[test]
+fn a_pod_is_blocked_only_by_its_guard() {
+    let exit = |code| json!({"terminated": {"exitCode": code}});
+    let waiting = |reason| json!({"waiting": {"reason": reason}});
+    for (name, state, last, shares_pids, is_blocked) in [
+        ("flagship-guard", waiting("ImagePullBackOff"), json!({}), false, true),
+        ("flagship-guard", waiting("PodInitializing"), json!({}), false, false),
+        ("flagship-guard", exit(0), exit(88), false, false),
+        ("db", waiting("ImagePullBackOff"), json!({}), false, false),
+        ("db", waiting("CrashLoopBackOff"), exit(88), false, true),
+        ("db", waiting("CrashLoopBackOff"), exit(2), false, false),
+        ("db", waiting("CrashLoopBackOff"), exit(2), true, true),
+        ("sidecar", exit(88), json!({}), false, false),
+    ] {
+        let mut pod = guarded(template()).unwrap();
+        pod["spec"]["shareProcessNamespace"] = shares_pids.into();
+        pod["metadata"]["ownerReferences"] =
+            json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "daily-2911"}]);
+        pod["status"] = json!({"containerStatuses": [{"name": name, "state": state, "lastState": last}]});
+        let blocked = BlockedPod::of(&pod);
+        assert_eq!(blocked.is_some(), is_blocked, "{}", pod["status"]);
+        assert!(blocked.is_none_or(|pod| pod.belongs_to(&ObjectId::new("batch", "CronJob", "", "daily"))));
+    }
+}
+
+#[test]
+fn a_trial_depends_on_the_policies_that_the_daemon_cannot_open() {
+    let pods = json!({"matchConstraints": {"resourceRules": [{"resources": ["pods"]}]}});
+    for (group, kind, namespace, spec, counts) in [
+        ("networking.k8s.io", "NetworkPolicy", "shop", json!({"policyTypes": ["Egress"]}), false),
+        ("networking.k8s.io", "NetworkPolicy", "daemon", json!({"policyTypes": ["Ingress"]}), true),
+        ("cilium.io", "CiliumNetworkPolicy", "shop", json!({"egressDeny": [{}]}), true),
+        ("cilium.io", "CiliumNetworkPolicy", "other", json!({"egress": [{}]}), false),
+        ("projectcalico.org", "NetworkPolicy", "shop", json!({"types": ["Egress"]}), true),
+        ("projectcalico.org", "NetworkPolicy", "shop", json!({"types": ["Ingress"]}), false),
+        ("projectcalico.org", "StagedNetworkPolicy", "shop", json!({"types": ["Egress"]}), false),
+        ("policy.networking.k8s.io", "AdminNetworkPolicy", "", json!({"ingress": [{}]}), true),
+        ("admissionregistration.k8s.io", "MutatingAdmissionPolicy", "", pods, true),
+        ("admissionregistration.k8s.io", "MutatingAdmissionPolicy", "", json!({}), false),
+    ] {
+        let mut catalog = Catalog::default();
+        let resource =
+            kube::core::ApiResource::from_gvk(&kube::core::GroupVersionKind::gvk(group, "v1", kind));
+        catalog.add(Kind { resource, namespaced: !namespace.is_empty() });
+        let mut policy = json!({"apiVersion": format!("{group}/v1"), "kind": kind, "metadata": {"name": "p"}, "spec": spec});
+        if !namespace.is_empty() {
+            policy["metadata"]["namespace"] = namespace.into();
+        }
+        let manifests = parse(&[SourceText { origin: "test".into(), text: policy.to_string() }]).unwrap();
+        let owner = Owner { namespace: "shop".into(), name: "east".into() };
+        let plan = Plan::build(manifests, &catalog, owner, Reach { cross_namespace: true }).unwrap();
+        assert_eq!(
+            PodPolicies::of(&plan, Some("daemon")).affecting("shop").len(),
+            usize::from(counts),
+            "{policy}"
+        );
     }
 }
 

@@ -1,31 +1,25 @@
-//! Proves with a short-lived pod that a workload's pods could start the guard and reach the daemon (E142).
+//! What a trial stands for, and its short-lived pod, which proves that a workload's pods could start the guard and reach the
+//! daemon (E142).
 
 use std::time::Duration;
 
-use flagship_k8s_api::{GUARD_NAME, MULTICLUSTER_LABEL};
-use kube::ResourceExt as _;
-use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
+use flagship_k8s_api::{GUARD_LABEL, MULTICLUSTER_LABEL};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
-use crate::client::cluster::Cluster;
-use crate::guard::pod::AVOIDS;
-use crate::model::error::{ApiError, permitted};
-use crate::model::guard::{GuardConfig, restricts_egress};
-use crate::model::json::{hex_hash, items, text};
-use crate::model::object::ObjectId;
-use crate::model::observer::Verb;
+use crate::guard::policies::PodPolicies;
+use crate::model::error::ApiError;
+use crate::model::guard::GuardConfig;
+use crate::model::json::hex_hash;
 use crate::model::owner::Owner;
-use crate::plan::Plan;
 use crate::plan::object::PlannedObject;
-use crate::preflight::node_filter::accepts;
-use crate::status::serving::PodReason;
 
 /// Names the MultiCluster of a trial pod. Also a readiness gate that nobody opens, so Services send the pod no traffic.
-const TRIAL_LABEL: &str = "kube-vip.io/guard-trial";
+pub(super) const TRIAL_LABEL: &str = "kube-vip.io/guard-trial";
 /// Allows for pulling the image.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(500);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
+/// The fields that a trial pod takes from the pod that it stands for.
+const POD_FIELDS: [&str; 6] =
+    ["hostNetwork", "imagePullSecrets", "nodeSelector", "runtimeClassName", "securityContext", "tolerations"];
 
 /// Why a trial did not pass.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +34,12 @@ pub enum TrialError {
     /// Its node had no capacity, which says nothing about the guard.
     #[error("its node had no capacity for it; retrying on the next node")]
     NodeFull,
+    /// A ResourceQuota had no capacity, which says nothing about the guard.
+    #[error(transparent)]
+    QuotaFull(ApiError),
+    /// Nothing was proven or disproven, as with a slow pull or an unresponsive node.
+    #[error("{0}")]
+    Inconclusive(String),
 }
 
 /// A pod that NetworkPolicies treat like those of a workload.
@@ -49,10 +49,12 @@ pub struct GuardTrial {
     pub hash: String,
     /// Where its pod runs.
     pub namespace: String,
-    template: Value,
-    config: GuardConfig,
+    pub(super) template: Value,
+    pub(super) config: GuardConfig,
     /// `None` for the pods of operators.
-    workload: Option<PlannedObject>,
+    pub(super) workload: Option<PlannedObject>,
+    /// Those of the payload that must be in place.
+    pub(super) policies: Vec<PlannedObject>,
 }
 
 impl GuardTrial {
@@ -69,18 +71,38 @@ impl GuardTrial {
 
     fn new(namespace: &str, template: Value, config: &GuardConfig) -> Self {
         let GuardConfig { image, address, key } = config;
-        let spec = ["hostNetwork", "imagePullSecrets", "nodeSelector", "serviceAccountName"]
-            .map(|field| &template["spec"][field]);
+        let fields = POD_FIELDS.iter().chain(&["affinity", "nodeName", "serviceAccountName"]);
+        let spec = Vec::from_iter(fields.map(|field| &template["spec"][field]));
         let hash = hex_hash(&json!([
             namespace,
             template.is_null(),
             template["metadata"]["labels"],
+            template["metadata"]["annotations"],
             spec,
             image,
             address,
             key
         ]));
-        Self { hash, namespace: namespace.into(), template, config: config.clone(), workload: None }
+        Self {
+            hash,
+            namespace: namespace.into(),
+            template,
+            config: config.clone(),
+            workload: None,
+            policies: Vec::new(),
+        }
+    }
+
+    /// The same trial under the payload's policies.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn under(mut self, policies: &PodPolicies) -> Self {
+        self.policies = policies.affecting(&self.namespace);
+        if !self.policies.is_empty() {
+            self.hash =
+                hex_hash(&(&self.hash, Vec::from_iter(self.policies.iter().map(PlannedObject::hash))));
+        }
+        self
     }
 
     /// Whether this is a trial pod, which has its workload's labels but is not part of the payload.
@@ -95,15 +117,17 @@ impl GuardTrial {
             .map_or_else(|| "the pods of operators".into(), |workload| workload.id.to_string())
     }
 
-    /// `account` is its ServiceAccount and also its controller, so no workload adopts it.
-    pub(super) fn pod(&self, owner: &Owner, labels: &Value, account: &Value) -> Value {
-        let (like, account) = (&self.template["spec"], &account["metadata"]);
+    /// `like` is the spec of the pod that it stands for. `account` is its ServiceAccount and also its controller, so no
+    /// workload adopts it. It has no annotations: they may claim the real pod's IP address, or inject containers that wait
+    /// for the payload.
+    pub(super) fn pod(&self, owner: &Owner, like: &Value, labels: &Value, account: &Value) -> Value {
+        let account = &account["metadata"];
         let mut container = self.config.container(&["probe"], like);
         // With less CPU, a busy node takes many seconds to start the container.
         container["resources"] =
             json!({"requests": {"cpu": "50m", "memory": "4Mi"}, "limits": {"cpu": "1", "memory": "32Mi"}});
         let mut labels = labels.as_object().cloned().unwrap_or_default();
-        labels.remove(MULTICLUSTER_LABEL);
+        labels.retain(|name, _| name != MULTICLUSTER_LABEL && name != GUARD_LABEL);
         labels.insert(TRIAL_LABEL.into(), owner.label().into());
         let mut pod = json!({
             "apiVersion": "v1",
@@ -123,146 +147,11 @@ impl GuardTrial {
                 "terminationGracePeriodSeconds": 1,
             },
         });
-        for field in [
-            "hostNetwork",
-            "imagePullSecrets",
-            "nodeSelector",
-            "runtimeClassName",
-            "securityContext",
-            "tolerations",
-        ] {
+        for field in POD_FIELDS {
             if let Some(value) = like.get(field) {
                 pod["spec"][field] = value.clone();
             }
         }
         pod
-    }
-}
-
-impl Cluster {
-    /// Runs a trial. `attempt` picks the node. The caller deletes the pods with [`Self::delete_guard_trials`].
-    pub async fn try_guard(&self, plan: &Plan, trial: &GuardTrial, attempt: usize) -> Result<(), TrialError> {
-        let mut label_sets = vec![trial.template["metadata"]["labels"].clone()];
-        match &trial.workload {
-            Some(workload) => {
-                // A full quota also refuses the pod without a guard, and says nothing about the guard.
-                if let Err(error) =
-                    self.try_pod(plan, &workload.with_guard(&trial.config, &plan.owner().label())).await
-                    && (error.is_transient() || self.try_pod(plan, workload).await.is_ok())
-                {
-                    return Err(error.into());
-                }
-            }
-            // Their labels are not known in advance, so every policy that could select them is tried.
-            None => {
-                let visit = |policy: Value| {
-                    let labels = &policy["spec"]["podSelector"]["matchLabels"];
-                    if restricts_egress(&policy) && !label_sets.contains(labels) {
-                        label_sets.push(labels.clone());
-                    }
-                };
-                self.for_each_in("networking.k8s.io", "NetworkPolicy", &trial.namespace, visit).await?;
-            }
-        }
-        // Only pods that the daemon sees get permits.
-        let (api, one) = (self.pods(&trial.namespace), ListParams::default().limit(1));
-        self.ask(Verb::List, "pods", || api.list_metadata(&one)).await?;
-        let account = self.trial_account(trial).await?;
-        // The pod bypasses the scheduler, because the anti-affinity of the workload's pods would repel its labels.
-        let mut nodes = permitted(self.ready_nodes().await)?.unwrap_or_default();
-        nodes.retain(|node| accepts(node, &trial.template["spec"]));
-        for labels in &label_sets {
-            let mut pod = trial.pod(plan.owner(), labels, &account);
-            if let Some(node) = nodes.get(attempt % nodes.len().max(1)) {
-                pod["spec"]["nodeName"] = node["metadata"]["name"].clone();
-            }
-            let name = self.create_trial_pod(trial, pod).await?;
-            // The workload's pods start only if the daemon may remove their gate.
-            let params = PatchParams::default();
-            let patch = Patch::Merge(json!({"metadata": {"annotations": {AVOIDS: ""}}}));
-            self.ask(Verb::Apply, "a trial pod", || api.patch(&name, &params, &patch)).await?;
-            self.await_trial_pod(&ObjectId::new("", "Pod", &trial.namespace, &name)).await?;
-        }
-        Ok(())
-    }
-
-    /// On a standby the payload's own ServiceAccount does not exist yet, and the default one stands in.
-    async fn trial_account(&self, trial: &GuardTrial) -> Result<Value, TrialError> {
-        let own = trial.template["spec"]["serviceAccountName"].as_str().filter(|name| !name.is_empty());
-        for name in [own, Some("default")].into_iter().flatten() {
-            if let Some(account) =
-                self.whole(&ObjectId::new("", "ServiceAccount", &trial.namespace, name), "v1").await?
-            {
-                return Ok(account);
-            }
-        }
-        Err(TrialError::Failed(format!(
-            "namespace {} or its default ServiceAccount does not exist: create it",
-            trial.namespace
-        )))
-    }
-
-    async fn create_trial_pod(&self, trial: &GuardTrial, pod: Value) -> Result<String, TrialError> {
-        let mut pod: DynamicObject = serde_json::from_value(pod)
-            .map_err(|error| TrialError::Failed(format!("the pod template is invalid: {error}")))?;
-        let (api, params) = (self.pods(&trial.namespace), PostParams::default());
-        let mut created = self.call(Verb::Apply, "a trial pod", api.create(&params, &pod)).await;
-        if created.as_ref().is_err_and(|error| error.code() == 403) {
-            // A LimitRange may demand more, and admits the workload's own resources.
-            pod.data["spec"]["containers"][0] = trial.config.container(&["probe"], &trial.template["spec"]);
-            created = self.call(Verb::Apply, "a trial pod", api.create(&params, &pod)).await;
-        }
-        Ok(created?.name_any())
-    }
-
-    async fn await_trial_pod(&self, id: &ObjectId) -> Result<(), TrialError> {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            sleep(POLL).await;
-            let pod = self
-                .whole(id, "v1")
-                .await?
-                .ok_or_else(|| TrialError::Failed("the pod was deleted".into()))?;
-            if is_node_full(&pod) {
-                return Err(TrialError::NodeFull);
-            }
-            if let Some(verdict) = verdict(&pod, Instant::now() >= deadline) {
-                return verdict.map_err(TrialError::Failed);
-            }
-        }
-    }
-
-    /// Deletes this member's trial pods in a namespace, including those of an earlier process.
-    pub async fn delete_guard_trials(&self, owner: &Owner, namespace: &str) -> Result<(), ApiError> {
-        let (api, params) = (self.pods(namespace), DeleteParams::default());
-        let selector = ListParams::default().labels(&format!("{TRIAL_LABEL}={}", owner.label()));
-        for pod in self.ask(Verb::List, "pods", || api.list_metadata(&selector)).await? {
-            let name = pod.name_any();
-            match self.ask(Verb::Delete, "a trial pod", || api.delete(&name, &params)).await {
-                Err(error) if error.code() != 404 => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Whether the kubelet rejected the pod for lack of a resource.
-pub(super) fn is_node_full(pod: &Value) -> bool {
-    text(&pod["status"]["reason"]).starts_with("OutOf")
-}
-
-/// `None` while it runs. The container decides, because an injected sidecar may keep the pod from ending.
-pub(super) fn verdict(pod: &Value, is_late: bool) -> Option<Result<(), String>> {
-    let probe = items(&pod["status"]["containerStatuses"]).find(|one| one["name"] == GUARD_NAME);
-    let ended = probe.map_or(&Value::Null, |probe| &probe["state"]["terminated"]);
-    let message: String = text(&ended["message"]).trim().chars().take(400).collect();
-    match ended["exitCode"].as_i64() {
-        Some(0) => Some(Ok(())),
-        Some(_) if !message.is_empty() => Some(Err(message)),
-        code if code.is_some() || is_late || pod["status"]["phase"] == "Failed" => {
-            Some(Err(PodReason::of(pod).map_or_else(|| "timed out".into(), |reason| reason.text)))
-        }
-        _ => None,
     }
 }

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use crate::model::json::{items, text};
 
 const IN_IMAGE: &str = "/flagship-guard";
-const DIRECTORY: &str = "/.flagship-guard";
+pub(crate) const DIRECTORY: &str = "/.flagship-guard";
 const INSTALLED: &str = "/.flagship-guard/flagship-guard";
-const CONTAINER_LISTS: [&str; 2] = ["initContainers", "containers"];
+pub(crate) const CONTAINER_LISTS: [&str; 2] = ["initContainers", "containers"];
 /// Without it, the guard's emptyDir would keep the cluster autoscaler from removing the node.
 const EVICTABLE: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 /// s6-overlay and systemd, which run only as PID 1.
@@ -92,9 +92,8 @@ pub(crate) fn is_wrapped(container: &Value) -> bool {
     container["command"][0] == INSTALLED
 }
 
-/// Why these pods cannot be guarded, each with its remedy.
-pub(crate) fn obstacles(template: &Value) -> Vec<String> {
-    let spec = &template["spec"];
+/// The [`obstacles`] that affect every container of a pod.
+pub(crate) fn pod_obstacles(spec: &Value) -> Vec<String> {
     let mut found = Vec::new();
     for field in ["hostPID", "shareProcessNamespace"].into_iter().filter(|field| spec[field] == true) {
         found.push(format!("{field} keeps the guard from being PID 1: remove it"));
@@ -102,6 +101,12 @@ pub(crate) fn obstacles(template: &Value) -> Vec<String> {
     if spec["os"]["name"] == "windows" || spec["nodeSelector"]["kubernetes.io/os"] == "windows" {
         found.push("the guard does not run on Windows: use a fencing hook".into());
     }
+    found
+}
+
+/// Why these pods cannot be guarded, each with its remedy.
+pub(crate) fn obstacles(template: &Value) -> Vec<String> {
+    let mut found = pod_obstacles(&template["spec"]);
     for container in applications(template) {
         let (name, image) = (text(&container["name"]), text(&container["image"]));
         match container["command"][0].as_str() {

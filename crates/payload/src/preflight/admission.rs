@@ -59,6 +59,19 @@ impl Cluster {
         plan: &Plan,
         object: &PlannedObject,
     ) -> Result<Option<Value>, ApiError> {
+        // A bare Pod was tried as what it is.
+        if object.id.kind == "Pod" || !runs_something(&object.manifest()) {
+            return Ok(None);
+        }
+        Ok(self.admitted_pod(plan, object).await?.and_then(|pod| pod.data.get("spec").cloned()))
+    }
+
+    /// One of the object's pods as it would be admitted, even if it runs none at the moment.
+    pub(crate) async fn admitted_pod(
+        &self,
+        plan: &Plan,
+        object: &PlannedObject,
+    ) -> Result<Option<DynamicObject>, ApiError> {
         let Some(mut pod) = trial_pod(object) else { return Ok(None) };
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Pod"));
         let api = self.api(&resource, &object.id.namespace);
@@ -78,7 +91,7 @@ impl Cluster {
             }
         }
         match tried {
-            Ok(admitted) => Ok(admitted.data.get("spec").cloned()),
+            Ok(admitted) => Ok(Some(admitted)),
             Err(error) if plan.brings_what_is_missing(&object.id, &error) || !says_anything(&error) => {
                 Ok(None)
             }
@@ -98,9 +111,7 @@ fn concerns_account(error: &ApiError) -> bool {
 /// One pod as the workload's controller would make it.
 fn trial_pod(object: &PlannedObject) -> Option<DynamicObject> {
     let manifest = object.manifest();
-    // The pod itself was tried as what it is.
-    let is_tried = object.id.kind != "Pod" && runs_something(&manifest);
-    let template = pod_template(&object.id, &manifest).filter(|_| is_tried)?;
+    let template = pod_template(&object.id, &manifest)?;
     // Policies refuse pods that nobody looks after.
     let owner = json!({"apiVersion": object.resource.api_version, "kind": object.id.kind, "name": object.id.name,
         "uid": NOBODY, "controller": true});

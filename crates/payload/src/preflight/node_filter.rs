@@ -40,7 +40,7 @@ fn rejection_of(node: &Value, spec: &Value, is_daemon_set: bool) -> Option<Strin
 }
 
 /// Whether its kubelet can neither start nor stop pods.
-pub(super) fn is_down(node: &Value) -> bool {
+pub(crate) fn is_down(node: &Value) -> bool {
     condition(node, "Ready").is_some_and(|ready| ready != "True")
         || has_taint(node, "node.kubernetes.io/unreachable")
 }

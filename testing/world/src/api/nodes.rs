@@ -63,6 +63,10 @@ pub(crate) struct Nodes {
     lost: BTreeMap<usize, (Outage, Duration)>,
     /// Nodes that are cordoned, and whose pods are evicted.
     pub(crate) drained: BTreeSet<usize>,
+    /// Nodes that cannot pull the daemon's image.
+    pub(crate) without_guard_image: BTreeSet<usize>,
+    /// Guarded pods reach nobody, for a reason that does not apply to trial pods.
+    pub(crate) isolates_guarded_pods: bool,
     next_monitor: Duration,
 }
 
@@ -128,6 +132,9 @@ impl Nodes {
         self.containers.retain(|_, container| container.ends_at.is_none_or(|end| end > now));
         for sandbox in self.sandboxes.values_mut() {
             let outage = self.lost.get(&sandbox.node).map(|(outage, _)| *outage);
+            let is_isolated = self.isolates_guarded_pods && !sandbox.is_probe();
+            let outage = outage.or(is_isolated.then_some(Outage::Network));
+            sandbox.has_guard_image = !self.without_guard_image.contains(&sandbox.node);
             if sandbox.go_on(&mut self.network.lock(), outage, now) {
                 self.stopped_by_guard = Some(sandbox.pod.clone());
             }

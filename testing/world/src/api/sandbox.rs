@@ -17,6 +17,8 @@ use crate::net::Datagrams;
 const CREATION: Duration = Duration::from_millis(200);
 /// The kubelet's back-off before each restart, in seconds.
 const BACK_OFF: [u64; 7] = [1, 10, 20, 40, 80, 160, 300];
+/// Between two attempts to pull an image.
+const PULL_BACK_OFF: Duration = Duration::from_secs(10);
 const EXIT_TERMINATED: u8 = 143;
 
 /// The state of the pod's current container.
@@ -34,6 +36,8 @@ struct Status {
     is_initialized: bool,
     state: State,
     restarts: usize,
+    /// The exit code before the last restart.
+    last_exit: Option<u8>,
     is_ready: bool,
     is_terminal: bool,
 }
@@ -44,6 +48,7 @@ pub(super) struct Sandbox {
     pub(super) node: usize,
     arguments: Arguments,
     has_image: bool,
+    pub(super) has_guard_image: bool,
     /// How long the application takes to exit after SIGTERM.
     ends_in: Duration,
     grace: Duration,
@@ -68,6 +73,7 @@ impl Sandbox {
             is_initialized: arguments.is_probe,
             state: State::Waiting("PodInitializing"),
             restarts: 0,
+            last_exit: None,
             is_ready: false,
             is_terminal: false,
         };
@@ -76,6 +82,7 @@ impl Sandbox {
             node,
             arguments,
             has_image: pod["spec"]["containers"][0]["image"] != MISSING_IMAGE,
+            has_guard_image: true,
             ends_in: ends_in(pod),
             grace: Duration::from_secs(pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(30)),
             status,
@@ -91,6 +98,10 @@ impl Sandbox {
     /// Whether the application's process exists.
     pub(super) fn runs(&self) -> bool {
         self.running_since.is_some()
+    }
+
+    pub(super) fn is_probe(&self) -> bool {
+        self.arguments.is_probe
     }
 
     pub(super) fn is_ready(&self, now: Duration) -> bool {
@@ -128,11 +139,16 @@ impl Sandbox {
     }
 
     fn start(&mut self, network: &mut Datagrams, now: Duration) {
-        if self.status.is_initialized && !self.has_image {
+        let is_application = self.status.is_initialized && !self.is_probe();
+        let has_image = if is_application { self.has_image } else { self.has_guard_image };
+        if !has_image {
             self.status.state = State::Waiting("ImagePullBackOff");
+            self.starts_at = Some(now + PULL_BACK_OFF);
             return;
         }
-        self.status.restarts += usize::from(matches!(self.status.state, State::Exited(_)));
+        if let State::Exited(code) = self.status.state {
+            (self.status.restarts, self.status.last_exit) = (self.status.restarts + 1, Some(code));
+        }
         self.status.state = State::Running { started_at: timestamp() };
         self.guard = Some(Guard::new(self.arguments.clone(), network.new_address(), now));
     }
@@ -191,9 +207,11 @@ impl Status {
                 State::Exited(0) => json!({"terminated": {"exitCode": 0, "reason": "Completed"}}),
                 State::Exited(code) => json!({"terminated": {"exitCode": code, "reason": "Error"}}),
             };
+            let last =
+                self.last_exit.filter(|_| restarts > 0).map(|code| json!({"terminated": {"exitCode": code}}));
             Some(json!([{
                 "name": container["name"], "image": container["image"], "imageID": "",
-                "ready": self.is_ready, "restartCount": restarts, "state": state,
+                "ready": self.is_ready, "restartCount": restarts, "state": state, "lastState": last.unwrap_or_else(|| json!({})),
             }]))
         };
         let current = |list| statuses(list, &self.state, self.restarts);

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flagship_k8s_api::OperatorGuard;
-use flagship_payload::{ApiError, GuardConfig, LiveGuard, ObjectId, Plan, PlannedObject};
+use flagship_payload::internal::PodPolicies;
+use flagship_payload::{ApiError, GuardConfig, GuardTrial, LiveGuard, ObjectId, Plan, PlannedObject};
 use flagship_types::format_duration;
 use flagship_types::quorum::{pod_notice, pod_permit};
 use tokio::time::{sleep, timeout};
@@ -45,23 +46,28 @@ impl Steps {
         let mut guards: BTreeMap<_, _> =
             live.iter().filter_map(|(id, live)| Some((id.clone(), live.config.clone()?))).collect();
         if is_wanted {
-            self.await_trials(&plan, &live).await;
+            let policies = self.pod_policies(&plan);
+            self.await_trials(&plan, &policies, &live).await;
             let (report, mut skipped) = (self.guard_report(), Vec::new());
             for workload in plan
                 .workloads_to_guard()
                 .filter(|one| !(one.id.has_fixed_guard() && live.contains_key(&one.id)))
             {
-                match choose(&report, workload, guards.remove(&workload.id)) {
+                match choose(&report, workload, &policies, guards.remove(&workload.id)) {
                     _ if live.get(&workload.id).is_some_and(|live| live.is_kept) => {}
                     Ok(config) => drop(guards.insert(workload.id.clone(), config)),
                     Err(gap) => skipped.push(gap),
                 }
             }
             self.report_guard(|report| report.skipped = skipped);
-            self.guard_operators(&plan, &live).await;
+            self.guard_operators(&plan, &policies, &live).await;
         }
         let plan = plan.with_guards(&guards);
         Ok(if self.progress.borrow().guard.is_some() { plan.allowing_permits() } else { plan })
+    }
+
+    pub(super) fn pod_policies(&self, plan: &Plan) -> PodPolicies {
+        PodPolicies::of(plan, self.context.options.lease_namespace.as_deref())
     }
 
     /// Reads the objects that keep their guard after it is turned off. Each process must do so once: a finished Job's
@@ -83,16 +89,18 @@ impl Steps {
         Ok(live)
     }
 
-    async fn await_trials(&self, plan: &Plan, live: &Live) {
+    async fn await_trials(&self, plan: &Plan, policies: &PodPolicies, live: &Live) {
         let blocker = self.guard_blocker();
         self.report_guard(|report| report.blocker = blocker);
         let is_pending = |report: &GuardReport, counts: &(dyn Fn(&&PlannedObject) -> bool + Sync)| {
             let operators = plan
                 .resources_to_guard()
                 .find(counts)
-                .map(|_| report.proven_for_operators(&self.owner.namespace));
-            let workloads =
-                plan.workloads_to_guard().filter(counts).map(|workload| report.proven_for(workload));
+                .map(|_| report.proven_for_operators(&self.owner.namespace, policies));
+            let workloads = plan
+                .workloads_to_guard()
+                .filter(counts)
+                .map(|workload| report.proven_for(workload, policies));
             workloads.chain(operators).any(|result| result == Err(Gap::pending()))
         };
         if is_pending(&self.guard_report(), &|_| true) {
@@ -109,7 +117,7 @@ impl Steps {
     }
 
     /// Tells the admission policy, through the status, whose pods to guard.
-    async fn guard_operators(&self, plan: &Plan, live: &Live) {
+    async fn guard_operators(&self, plan: &Plan, policies: &PodPolicies, live: &Live) {
         let (report, namespace) = (self.guard_report(), &self.owner.namespace);
         let planned = plan
             .resources_to_guard()
@@ -125,11 +133,12 @@ impl Steps {
             owners.extend(stored.iter().flat_map(|stored| stored.owners.clone()));
         }
         let owners = Vec::from_iter(owners);
-        let operators = match report.proven_for_operators(namespace) {
+        let operators = match report.proven_for_operators(namespace, policies) {
             _ if owners.is_empty() => None,
             Ok(GuardConfig { image, address, key }) if report.blocker.is_none() => {
                 Some(OperatorGuard { image, address, key, label: self.owner.label(), owners })
             }
+            _ if report.blocks(|config| Some(GuardTrial::of_operators(namespace, config)), policies) => None,
             _ => stored.map(|stored| OperatorGuard { owners, ..stored }),
         };
         if operators == report.status.operators {
@@ -178,13 +187,19 @@ impl Steps {
     }
 }
 
-/// A workload keeps the guard that it has, so a new daemon image rolls nothing. Only a new address or key replaces it.
+/// A workload keeps the guard that it has, so a new daemon image rolls nothing. Only a new address or key replaces it,
+/// unless it blocks the pods.
 fn choose(
     report: &GuardReport,
     workload: &PlannedObject,
+    policies: &PodPolicies,
     current: Option<GuardConfig>,
 ) -> Result<GuardConfig, Gap> {
-    match (report.proven_for(workload), current.filter(|_| workload.guard_obstacles().is_empty())) {
+    let can_stay = || {
+        workload.guard_obstacles().is_empty()
+            && !report.blocks(|config| GuardTrial::of(workload, config), policies)
+    };
+    match (report.proven_for(workload, policies), current.filter(|_| can_stay())) {
         (Ok(new), Some(current)) if (&new.address, &new.key) != (&current.address, &current.key) => Ok(new),
         (_, Some(current)) => Ok(current),
         (proven, None) => report.blocker.clone().map_or(proven, Err),

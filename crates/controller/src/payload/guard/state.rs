@@ -1,10 +1,11 @@
 //! What the guard's tasks share with each other, and with the status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flagship_k8s_api::GuardStatus;
+use flagship_payload::internal::PodPolicies;
 use flagship_payload::{Census, GuardConfig, GuardTrial, PlannedObject};
 use flagship_types::quorum::pod_permit;
 use flagship_types::{FleetConfig, Instant};
@@ -47,6 +48,14 @@ pub(crate) struct GuardReport {
     pub config: Option<Result<GuardConfig, String>>,
     /// The messages of failed trials, by hash.
     pub failed: BTreeMap<String, String>,
+    /// A trial's hash and a node on which its real pod is blocked, and whether a trial pod has passed there since.
+    pub suspects: BTreeMap<(String, String), bool>,
+    /// The trials whose workloads do not keep their guard, because it blocks their pods.
+    pub blocking: BTreeSet<String>,
+    /// The trials that pass although their real pods are blocked. They are not repeated.
+    pub disproved: BTreeSet<String>,
+    /// Why the pods of operators would not be guarded.
+    pub operator_gap: Option<Gap>,
     /// Why no further workload is guarded, whatever its trial says.
     pub blocker: Option<Gap>,
     /// The workloads that a promotion would leave unguarded. `None`: not tried yet.
@@ -65,15 +74,33 @@ impl GuardReport {
     }
 
     /// The configuration for a new guard in this workload, once its trial has passed.
-    pub(crate) fn proven_for(&self, workload: &PlannedObject) -> Result<GuardConfig, Gap> {
+    pub(crate) fn proven_for(
+        &self,
+        workload: &PlannedObject,
+        policies: &PodPolicies,
+    ) -> Result<GuardConfig, Gap> {
         match workload.guard_obstacles().as_slice() {
-            [] => self.proven(|config| Some(GuardTrial::of(workload, config)?.hash)),
+            [] => self.proven(|config| Some(GuardTrial::of(workload, config)?.under(policies).hash)),
             obstacles => Err(Gap::new("CannotGuard", obstacles.join("; "))),
         }
     }
 
-    pub(crate) fn proven_for_operators(&self, namespace: &str) -> Result<GuardConfig, Gap> {
-        self.proven(|config| Some(GuardTrial::of_operators(namespace, config).hash))
+    pub(crate) fn proven_for_operators(
+        &self,
+        namespace: &str,
+        policies: &PodPolicies,
+    ) -> Result<GuardConfig, Gap> {
+        self.proven(|config| Some(GuardTrial::of_operators(namespace, config).under(policies).hash))
+    }
+
+    /// Whether the guard blocks the pods that this trial stands for.
+    pub(crate) fn blocks(
+        &self,
+        trial: impl FnOnce(&GuardConfig) -> Option<GuardTrial>,
+        policies: &PodPolicies,
+    ) -> bool {
+        let config = self.config.as_ref().and_then(|config| config.as_ref().ok());
+        config.and_then(trial).is_some_and(|trial| self.blocking.contains(&trial.under(policies).hash))
     }
 
     fn proven(&self, hash: impl FnOnce(&GuardConfig) -> Option<String>) -> Result<GuardConfig, Gap> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::{census, endpoint, lost_nodes, permit_length, pods, trials};
+use super::{blocked_pods, census, endpoint, lost_nodes, permit_length, pods, trials};
 use crate::daemon::tasks::until;
 use crate::payload::progress::Target;
 use crate::payload::step::Steps;
@@ -25,6 +25,7 @@ pub(crate) async fn run(steps: Arc<Steps>, mut targets: watch::Receiver<Target>)
             () = Box::pin(pods::ungate(&steps)) => {}
             () = Box::pin(permit_length::run(&steps)) => {}
             () = Box::pin(lost_nodes::run(&steps, &targets)) => {}
+            () = Box::pin(blocked_pods::run(&steps, &targets)) => {}
             () = Box::pin(trials::run(&steps, targets.clone())) => {}
             () = Box::pin(census::until_removed(&steps, &targets)) => {}
         }

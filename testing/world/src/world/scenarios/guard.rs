@@ -61,6 +61,24 @@ impl Scenario {
         self.site().cluster.with(|_, nodes| look(nodes))
     }
 
+    fn change_nodes(&self, change: impl FnOnce(&mut Nodes)) {
+        self.site().cluster.with(|_, nodes| change(nodes));
+    }
+
+    /// A Deployment and a StatefulSet with one pod each, without the guard. Node 2 cannot pull the daemon's image.
+    fn with_a_bad_node() -> Self {
+        let fleet = Self::with_payload(Payload { stateful_set: true, ..web() }, 0, 1, 1, true, guard(false));
+        fleet.change_nodes(|nodes| nodes.without_guard_image = [2].into());
+        fleet
+    }
+
+    fn until_both_serve_unguarded(&mut self, seconds: u64) {
+        self.until(seconds, "both pods serve without the guard, and the condition says so", |it| {
+            it.nodes(|nodes| (nodes.ready(it.world.now), nodes.guarded().count())) == (2, 0)
+                && it.reason_of("Guarded") == "TrialFailed"
+        });
+    }
+
     /// Runs for longer than a permit. No guard has ever stopped a process, and this many pods were ever created.
     fn ends_unharmed(&mut self, pods: usize) {
         self.stays_untouched(20);
@@ -206,6 +224,59 @@ fn nothing_rolls_while_udp_is_blocked() {
     fleet.patch(&json!({"spec": guard(true)}));
     fleet.until(15, "the trial fails", |it| it.reason_of("Guarded") == "TrialFailed");
     fleet.ends_unharmed(1);
+    fleet.until_guarded();
+}
+
+#[test]
+fn nothing_rolls_while_one_node_lacks_the_guards_image() {
+    let mut fleet = Scenario::with_a_bad_node();
+    fleet.patch(&json!({"spec": guard(true)}));
+    fleet.until_both_serve_unguarded(140);
+    // A cordon does not mend the node.
+    fleet.change_nodes(|nodes| nodes.drained = [2].into());
+    fleet.stays_untouched(130);
+    fleet.ends_unharmed(2);
+    fleet.change_nodes(|nodes| nodes.without_guard_image.clear());
+    fleet.until(140, "all pods are guarded", |it| it.reason_of("Guarded") == "AllPodsGuarded");
+}
+
+#[test]
+fn a_later_node_without_the_guards_image_removes_the_guard_only_when_a_pod_needs_it() {
+    let mut fleet = Scenario::with_a_bad_node();
+    fleet.change_nodes(|nodes| nodes.drained = [2].into());
+    fleet.run(2);
+    fleet.patch(&json!({"spec": guard(true)}));
+    fleet.until_guarded();
+    fleet.change_nodes(|nodes| nodes.drained.clear());
+    fleet.until(260, "the node fails its trials", |it| {
+        it.site().object()["status"]["guard"]["verified"].is_null()
+    });
+    fleet.ends_unharmed(4);
+    fleet.check(fleet.reason_of("Guarded") == "AllPodsGuarded", "running pods keep the guard");
+    fleet.change_nodes(|nodes| nodes.drained = [0, 1].into());
+    fleet.until_both_serve_unguarded(130);
+}
+
+#[test]
+fn pods_that_get_no_permit_despite_a_passed_trial_lose_the_guard_for_good() {
+    let mut fleet =
+        Scenario::with_payload(Payload { stateful_set: true, ..web() }, 0, 1, 1, true, guard(true));
+    fleet.until_guarded();
+    fleet.change_nodes(|nodes| nodes.isolates_guarded_pods = true);
+    fleet.until_both_serve_unguarded(200);
+    fleet.run(130);
+    fleet.until_both_serve_unguarded(0);
+}
+
+#[test]
+fn a_short_failure_to_pull_the_guards_image_removes_no_guard() {
+    let mut fleet = Scenario::guarded(1, Payload { stateful_set: true, ..web() });
+    fleet.change_nodes(|nodes| (nodes.drained, nodes.without_guard_image) = ([0, 1].into(), [2].into()));
+    fleet.run(50);
+    fleet.change_nodes(|nodes| nodes.without_guard_image.clear());
+    fleet.until(15, "both pods serve", |it| it.nodes(|nodes| nodes.ready(it.world.now)) == 2);
+    fleet.stays_untouched(90);
+    fleet.ends_unharmed(4);
     fleet.until_guarded();
 }
 
