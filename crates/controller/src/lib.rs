@@ -22,6 +22,7 @@
 mod api {
     pub(crate) mod admission;
     pub(crate) mod annotations;
+    pub(crate) mod answers;
     pub(crate) mod commands;
     pub(crate) mod events;
     pub(crate) mod finalizer;
@@ -78,6 +79,7 @@ mod member {
     pub(crate) mod address;
     pub(crate) mod advertised;
     pub(crate) mod cannot_join;
+    pub(crate) mod database;
     pub(crate) mod departure;
     pub(crate) mod drain;
     pub(crate) mod ending_namespace;

@@ -10,7 +10,9 @@ use rand_pcg::Pcg32;
 
 #[cfg(feature = "planted-bugs")]
 use crate::io::Record;
-use crate::io::{Directive, Event, Input, Message, NoSwitchover, Output, Restored, Spec, Stats};
+use crate::io::{
+    Directive, Event, Input, Message, NoSwitchover, Output, ResignReason, Restored, Spec, Stats,
+};
 use crate::planted::PlantedBug;
 use crate::state::followed::Followed;
 use crate::state::free_lead::FreeLead;
@@ -174,6 +176,9 @@ impl Election {
             Input::Admit(member) => self.on_admit(&member),
             Input::Forget(member) => self.on_forget(&member),
             Input::Retire(reason) => self.on_retire(reason),
+            Input::Switchover { to: Some(to), reason: ResignReason::Unfinished } => {
+                self.resume_switchover(to)
+            }
             Input::Switchover { to, reason } => self.on_switchover(to, reason),
             Input::Preflight(input) => self.on_preflight(input),
             Input::Pause(pause) => self.on_pause(pause),

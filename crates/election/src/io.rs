@@ -111,7 +111,8 @@ pub enum Input {
     Switchover {
         /// To whom; `None`: the best healthy candidate.
         to: Option<MemberName>,
-        /// Why: [`ResignReason::Switchover`] or [`ResignReason::Unhealthy`].
+        /// Why: [`ResignReason::Switchover`] or [`ResignReason::Unhealthy`]. With [`ResignReason::Unfinished`], `to`
+        /// names the target of a switchover whose stop or release is in the restored record, and there is no answer.
         reason: ResignReason,
     },
     /// About the checks before a voluntary move.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use backon::{BackoffBuilder, ExponentialBuilder};
-use flagship_election::{Directive, PodLease};
+use flagship_election::{Directive, Input, PodLease, ResignReason};
 use flagship_types::{CloseCode, Instant};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -189,6 +189,13 @@ impl Driver {
             }
             Command::Database(DatabaseCommand::View(reply)) => {
                 drop(reply.send(machine.election().database_view()));
+            }
+            Command::Database(DatabaseCommand::RetireFor(successor, reply)) => {
+                let is_fit = machine.election().unfit(&successor).is_none();
+                if is_fit {
+                    machine.tell(Input::Retire(ResignReason::Removal), now);
+                }
+                let _ = reply.send(is_fit);
             }
             Command::Away(grace) => machine.away(grace, now),
             Command::Leave => machine.leave(now),

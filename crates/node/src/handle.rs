@@ -81,6 +81,8 @@ pub enum DatabaseCommand {
     Propose(ConfigVersion, Option<Box<InSyncSet>>),
     /// Asks for a fresh view.
     View(oneshot::Sender<DatabaseView>),
+    /// See [`NodeHandle::retire_for`].
+    RetireFor(MemberName, oneshot::Sender<bool>),
 }
 
 /// What an operator asks for.
@@ -185,6 +187,14 @@ impl NodeHandle {
         let (reply, answer) = oneshot::channel();
         self.tell(Command::Database(DatabaseCommand::View(reply))).await;
         answer.await.ok()
+    }
+
+    /// Retires for a removal, unless this member leads and `successor` cannot take over. Returns whether it did. Unlike
+    /// a check of the snapshot, this cannot miss that the successor has just retired too.
+    pub async fn retire_for(&self, successor: MemberName) -> bool {
+        let (reply, answer) = oneshot::channel();
+        self.tell(Command::Database(DatabaseCommand::RetireFor(successor, reply))).await;
+        answer.await.unwrap_or(false)
     }
 
     /// Tells the node. Lost only if the node has ended.

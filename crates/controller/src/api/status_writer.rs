@@ -16,10 +16,11 @@ use futures::future::OptionFuture;
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
+use crate::api::answers::Answer;
 use crate::api::commands::Advice;
 use crate::api::memory;
 use crate::api::recall::{Judgement, Recall};
@@ -139,9 +140,15 @@ pub(crate) struct StatusHandle {
     picture: watch::Sender<Picture>,
     usurper: watch::Receiver<Option<String>>,
     recall: Recall,
+    answering: Arc<Mutex<()>>,
 }
 
 impl StatusHandle {
+    /// Holds the node's records back until the guard is dropped, so that a command's answer is stored with its effect.
+    pub(crate) async fn hold_records(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.answering).lock_owned().await
+    }
+
     /// Looks whether the memory is still there, if this status, which a watch showed, has another one. Does not wait.
     pub(crate) fn compare(&self, seen: &MultiClusterStatus) {
         if self.recall.judge(seen) != Judgement::Good {
@@ -223,8 +230,13 @@ struct MemberStore {
 impl Store for MemberStore {
     async fn persist(&self, record: &DurableRecord) -> Result<(), StoreError> {
         let (callsign, record) = (self.callsign.clone(), record.clone());
-        let stored = self.status.change(move |status| memory::store(status, &record, &callsign)).await;
-        stored.map_err(|error| StoreError(error.to_string()))
+        drop(self.status.hold_records().await);
+        let answer = Answer::of(&self.status.picture.borrow().status);
+        let store = move |status: &mut MultiClusterStatus| {
+            memory::store(status, &record, &callsign);
+            answer.add_to(status);
+        };
+        self.status.change(store).await.map_err(|error| StoreError(error.to_string()))
     }
 }
 
@@ -280,7 +292,7 @@ impl StatusWriter {
         let (requests, queue) = mpsc::channel(QUEUE);
         let (picture, pictures) = watch::channel(Picture::default());
         tokio::spawn(writer.run(queue, pictures));
-        Ok((StatusHandle { requests, picture, usurper, recall }, status))
+        Ok((StatusHandle { requests, picture, usurper, recall, answering: Arc::default() }, status))
     }
 
     async fn run(mut self, mut queue: mpsc::Receiver<Request>, mut pictures: watch::Receiver<Picture>) {
@@ -541,6 +553,10 @@ fn pause_after(error: &WriteError) -> Duration {
 fn compose(server: &MultiClusterStatus, picture: &Picture, now: Timestamp) -> MultiClusterStatus {
     let mut next = picture.status.clone();
     memory::copy(server, &mut next);
+    if Answer::of(&next).is_ahead_of(server) {
+        next.last_order.clone_from(&server.last_order);
+        next.history.clone_from(&server.history);
+    }
     if next.members.is_empty() {
         // No node runs: what the last one knew of the others still holds.
         next.members.clone_from(&server.members);

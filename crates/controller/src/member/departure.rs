@@ -3,30 +3,28 @@
 
 use std::time::Duration;
 
-use flagship_k8s_api::Durability;
-use flagship_node::{Directive, Snapshot, State, Unfit};
+use flagship_node::{Directive, ResignReason, Snapshot, State, Unfit};
 use flagship_types::Role;
 use tokio::time::Instant;
 
+use crate::member::database::{self, Handover};
 use crate::payload::progress::Progress;
 
 /// How long a daemon that was asked to hand over before it ends waits for that: below the 30 s that Kubernetes
 /// gives a pod.
 pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(25);
 /// A planned stop is hurried when no more time is left than the stop grace, but never earlier than this.
-const LATEST_HURRY: Duration = Duration::from_secs(20);
+const EARLIEST_HURRY: Duration = Duration::from_secs(5);
+/// How long it waits for a demotion that has begun, after which there is little left to do.
+const DEMOTION_TIMEOUT: Duration = Duration::from_secs(28);
+/// A demotion that began later might not finish in that time.
+const LATEST_DEMOTION: Duration = Duration::from_secs(18);
 /// After it released the lead, a member stays this long so that a successor hears of it. If it stayed longer, it would
 /// claim the lead again.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(3);
 /// A member that is to be removed while nobody can say who leads waits this long, then deletes what runs here: it
 /// will not be there to lead anyway.
 const HOLD_PATIENCE: Duration = Duration::from_secs(60);
-/// How long a removal waits for a move of the database.
-const PROMOTION_WAIT: Duration = Duration::from_secs(180);
-/// How long it waits for the standby to become ready, or to leave the in-sync set.
-const STANDBY_WAIT: Duration = Duration::from_secs(30);
-/// If both MultiClusters are deleted at once, the leader learns within this time that the other member leaves too.
-const JOINT_REMOVAL: Duration = Duration::from_secs(3);
 
 /// Why a member gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,13 +46,22 @@ pub(crate) struct Departure {
     /// Its node has only just joined: there are no links to the others yet.
     meets_heirs: bool,
     stopped_at: Option<Instant>,
-    hurried: bool,
+    hurried: Option<ResignReason>,
+    pub has_standby_replica: bool,
 }
 
 impl Departure {
     pub(crate) fn new(why: Why, role: Role, now: Instant) -> Self {
         let was_leader = matches!(role, Role::Leader | Role::Stopping);
-        Self { why, since: now, was_leader, meets_heirs: false, stopped_at: None, hurried: false }
+        Self {
+            why,
+            since: now,
+            was_leader,
+            meets_heirs: false,
+            stopped_at: None,
+            hurried: None,
+            has_standby_replica: false,
+        }
     }
 
     /// Of a daemon that ends and whose payload was stopped already: all that is left is to say so.
@@ -62,16 +69,48 @@ impl Departure {
         Self { meets_heirs: true, ..Self::new(Why::Shutdown, Role::Stopping, now) }
     }
 
-    /// Whether the planned stop has to end the payload at once from now on. In mode Quorum it has to when no more than
-    /// the stop grace is left until the daemon ends: nobody renews the lease after that (E57). True only once.
-    pub(crate) fn has_to_hurry(&mut self, snapshot: &Snapshot, now: Instant) -> bool {
-        let is_stopping = matches!(snapshot.directive, Directive::Stop { .. });
-        let left = HANDOVER_TIMEOUT.saturating_sub(now.duration_since(self.since));
-        let has_to = self.why == Why::Shutdown
-            && snapshot.quorum
-            && is_stopping
-            && left <= snapshot.stop_grace.min(LATEST_HURRY);
-        has_to && !std::mem::replace(&mut self.hurried, true)
+    /// The reason with which the planned stop has to end the payload at once from now on; each is returned only once. In
+    /// mode Quorum it has to when no more than the stop grace is left until the daemon ends: nobody renews the lease after
+    /// that (E57).
+    pub(crate) fn hurry(
+        &mut self,
+        snapshot: &Snapshot,
+        progress: &Progress,
+        now: Instant,
+    ) -> Option<ResignReason> {
+        if self.why != Why::Shutdown
+            || !snapshot.quorum
+            || !matches!(snapshot.directive, Directive::Stop { .. })
+        {
+            return None;
+        }
+        let waited = now.duration_since(self.since);
+        let is_due = |end: Duration| waited >= end.saturating_sub(snapshot.stop_grace).max(EARLIEST_HURRY);
+        let reason = match database::handover(snapshot, progress) {
+            None => is_due(HANDOVER_TIMEOUT).then_some(ResignReason::LeaseLost),
+            Some(Handover::Demoting) => None,
+            Some(Handover::StoppingPayload) if waited >= LATEST_DEMOTION => Some(ResignReason::LeaseLost),
+            // As fast as a lost lease, which would halt the primary instead of demoting it.
+            Some(Handover::StoppingPayload) => is_due(LATEST_DEMOTION).then_some(ResignReason::Unfinished),
+        }?;
+        (self.hurried.replace(reason) != Some(reason)).then_some(reason)
+    }
+
+    /// Whether a shutdown has used up its time.
+    fn is_late(&self, snapshot: &Snapshot, progress: &Progress, waited: Duration) -> bool {
+        match database::handover(snapshot, progress) {
+            Some(Handover::Demoting) => waited >= DEMOTION_TIMEOUT,
+            // The primary keeps running, and the next process continues the move.
+            Some(Handover::StoppingPayload) if !snapshot.quorum || self.has_standby_replica => {
+                waited >= LATEST_DEMOTION
+            }
+            _ => waited >= HANDOVER_TIMEOUT,
+        }
+    }
+
+    /// Whether it retired as a standby, for the removal of its MultiCluster.
+    pub(crate) fn removes_standby(&self) -> bool {
+        self.why == Why::Removal && !self.was_leader
     }
 
     /// Whether the node may end now.
@@ -82,11 +121,14 @@ impl Departure {
             snapshot.directive == Directive::Absent && progress.settled && progress.inventory.is_empty();
         if leads || !clean {
             return match self.why {
-                Why::Shutdown => waited >= HANDOVER_TIMEOUT,
+                Why::Shutdown => self.is_late(snapshot, progress, waited),
                 Why::Removal | Why::OtherFleet => {
                     snapshot.directive == Directive::Hold && waited >= HOLD_PATIENCE
                 }
             };
+        }
+        if self.removes_standby() && database::may_be_successor(snapshot, progress, waited) {
+            return false;
         }
         let stopped_at = *self.stopped_at.get_or_insert(now);
         !self.was_leader
@@ -101,30 +143,6 @@ fn has_heirs(snapshot: &Snapshot) -> bool {
         .members
         .iter()
         .any(|member| member.name != snapshot.member && member.linked && member.state == State::Alive)
-}
-
-/// Whether a member has to stay for its database, this long after it saw the deletion of its MultiCluster.
-pub(crate) fn stays_for_database(snapshot: &Snapshot, progress: &Progress, waited: Duration) -> bool {
-    let Some(set) = &snapshot.config.in_sync else { return false };
-    // The other copy is being demoted for this one. Neither would be the primary.
-    let next = set.successor.as_ref().or(set.token.as_ref().map(|_| &set.primary));
-    let owes_promotion = next.is_some_and(|copy| copy.member == snapshot.member);
-    // Nobody would remove the synchronous setting when the other copy goes away.
-    let has_successor = snapshot.members.iter().any(|other| {
-        set.standby.as_ref().is_some_and(|copy| copy.member == other.name)
-            && other.linked
-            && other.unfit.is_none()
-    });
-    let may_wait = progress.database.as_ref().is_some_and(|status| {
-        status.durability != Durability::Strict && (progress.commits_wait || status.members.is_empty())
-    });
-    let could_hang = may_wait
-        && match snapshot.role {
-            Role::Leader => !has_successor || waited < JOINT_REMOVAL,
-            Role::Joining => set.primary.member == snapshot.member,
-            _ => false,
-        };
-    (owes_promotion && waited < PROMOTION_WAIT) || (could_hang && waited < STANDBY_WAIT)
 }
 
 /// Whether somebody could take over right now.
@@ -144,6 +162,10 @@ mod tests {
 
     fn done() -> Progress {
         Progress { settled: true, ..Default::default() }
+    }
+
+    fn hurries(departure: &mut Departure, snapshot: &Snapshot, now: Instant) -> bool {
+        departure.hurry(snapshot, &done(), now).is_some()
     }
 
     fn standby() -> Snapshot {
@@ -193,36 +215,20 @@ mod tests {
         let mut stopping = Snapshot { role: Role::Stopping, directive: stop, ..snapshot() };
         let late = now + HANDOVER_TIMEOUT - stopping.stop_grace;
         let mut departure = Departure::new(Why::Shutdown, Role::Leader, now);
-        assert!(!departure.has_to_hurry(&stopping, late), "in Availability it may run on");
+        assert!(!hurries(&mut departure, &stopping, late), "in Availability it may run on");
         stopping.quorum = true;
         assert!(
-            !departure.has_to_hurry(&stopping, late - Duration::from_millis(1)),
+            !hurries(&mut departure, &stopping, late - Duration::from_millis(1)),
             "its pods have their time"
         );
-        assert!(!departure.has_to_hurry(&Snapshot { config: stopping.config.clone(), ..standby() }, late));
-        assert!(departure.has_to_hurry(&stopping, late));
-        assert!(!departure.has_to_hurry(&stopping, late), "it was told");
+        assert!(!hurries(&mut departure, &Snapshot { config: stopping.config.clone(), ..standby() }, late));
+        assert!(hurries(&mut departure, &stopping, late));
+        assert!(!hurries(&mut departure, &stopping, late), "it was told");
         stopping.stop_grace = Duration::from_secs(3600);
         let mut removal = Departure::new(Why::Removal, Role::Leader, now);
-        assert!(!removal.has_to_hurry(&stopping, late), "the daemon stays");
+        assert!(!hurries(&mut removal, &stopping, late), "the daemon stays");
         let mut patient = Departure::new(Why::Shutdown, Role::Leader, now);
-        assert!(!patient.has_to_hurry(&stopping, now), "not before it has begun");
-    }
-
-    #[test]
-    fn a_removal_waits_for_a_move_of_the_database_but_not_for_ever() {
-        let mut snapshot = standby();
-        let copy = |member| flagship_types::DatabaseCopy { member, id: 1 };
-        let mut set = flagship_types::InSyncSet::new(
-            copy("other".parse().unwrap()),
-            Some(copy(snapshot.member.clone())),
-        );
-        snapshot.config.in_sync = Some(Box::new(set.clone()));
-        assert!(!stays_for_database(&snapshot, &done(), Duration::ZERO));
-        set.successor.clone_from(&set.standby);
-        snapshot.config.in_sync = Some(Box::new(set));
-        assert!(stays_for_database(&snapshot, &done(), Duration::ZERO));
-        assert!(!stays_for_database(&snapshot, &done(), PROMOTION_WAIT));
+        assert!(!hurries(&mut patient, &stopping, now), "not before it has begun");
     }
 
     #[test]
@@ -242,28 +248,5 @@ mod tests {
         other.health.payload_valid = true;
         snapshot.members.push(other);
         assert!(can_hand_over(&snapshot));
-    }
-
-    #[test]
-    fn a_leader_without_a_successor_stays_until_commits_no_longer_wait() {
-        let copy = |member: &str| flagship_types::DatabaseCopy { member: member.parse().unwrap(), id: 1 };
-        let mut snapshot =
-            Snapshot { role: Role::Leader, members: vec![peer("sheffield", State::Alive)], ..standby() };
-        let set = flagship_types::InSyncSet::new(copy("newyork"), Some(copy("sheffield")));
-        snapshot.config.in_sync = Some(Box::new(set));
-        let stays = |snapshot: &Snapshot, commits_wait, age| {
-            let status = flagship_k8s_api::internal::DatabaseStatus {
-                members: vec![Default::default()],
-                ..Default::default()
-            };
-            let progress = Progress { database: Some(Box::new(status)), commits_wait, ..done() };
-            stays_for_database(snapshot, &progress, age)
-        };
-        assert!(stays(&snapshot, true, Duration::ZERO) && !stays(&snapshot, true, JOINT_REMOVAL));
-        assert!(stays(&Snapshot { role: Role::Joining, ..snapshot.clone() }, true, JOINT_REMOVAL));
-        snapshot.members[0].unfit = Some(Unfit::NoCandidate);
-        assert!(stays(&snapshot, true, JOINT_REMOVAL));
-        assert!(!stays(&snapshot, false, Duration::ZERO));
-        assert!(!stays(&snapshot, true, STANDBY_WAIT * 2));
     }
 }

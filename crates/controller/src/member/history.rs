@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flagship_k8s_api::internal::MultiClusterStatus;
-use flagship_k8s_api::{HistoryEntry, LeadPhases};
+use flagship_k8s_api::{HistoryEntry, LeadPhases, OrderAnswer};
 use flagship_node::{AscentReason, ElectionEvent, NodeEvent, Snapshot};
 use flagship_types::{MemberName, Term, format_duration};
 use jiff::Timestamp;
@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use crate::api::answers::ACCEPTED;
 use crate::api::events::{Notice, Publisher, Throttle};
 use crate::api::happenings::{self, Happening};
 use crate::api::memory::signed;
@@ -68,6 +69,29 @@ impl History {
         if let (true, Some(term), Some(since)) = (status.leading, term, &status.lead_since) {
             self.lead = Some(Lead { leader: self.member.clone(), term, since: since.0 });
         }
+    }
+
+    /// A node starts from this status. An answer that it lacks was lost with its effect, and the previous process may
+    /// have stored one since [`Self::restore`].
+    pub(crate) fn restore_answer(&mut self, status: &MultiClusterStatus) {
+        if self.kept.last_order == status.last_order {
+            return;
+        }
+        self.kept.last_order.clone_from(&status.last_order);
+        let entry = status.history.iter().rfind(|entry| entry.kind == ACCEPTED);
+        if let Some(entry) = entry.filter(|entry| !self.kept.history.contains(entry)) {
+            self.kept.record(entry.clone());
+        }
+    }
+
+    /// Notes the answer to a command. It gets the time of its history entry, which ties the two together.
+    pub(crate) fn answer(&mut self, mut answer: OrderAnswer, happening: Happening) {
+        let has_entry = happening.history;
+        self.tell(happening);
+        if let Some(entry) = self.kept.history.last().filter(|_| has_entry) {
+            answer.time = entry.time.clone();
+        }
+        self.kept.last_order = Some(answer);
     }
 
     /// Something happened.

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flagship_node::{Command, ElectionInput, NodeHandle};
+use flagship_node::{Command, ElectionInput, NodeHandle, ResignReason};
 use tokio::sync::watch;
 use tracing::Instrument;
 
+use crate::api::answers::unfinished_switchover;
 use crate::api::request::Caller;
 use crate::conditions::view::Stall;
 use crate::daemon::ports::{Joined, MemberStart};
@@ -34,6 +35,7 @@ impl Session {
         let is_new = start.status.term.is_none_or(|term| term == 0) && inventory.is_empty();
         let mut machine = machine_config(&settings, &self.identity.member, &start, record, found);
         machine.votes_until = Some(self.replica_lease.votes_until());
+        self.history.restore_answer(&start.status);
         let store = status.store(&settings.callsign);
         let (listen, port) = (settings.listen.clone(), settings.port);
         let joined = self.context.joiner.join(MemberStart { machine, listen, port, store }).await;
@@ -49,6 +51,10 @@ impl Session {
                 return Err(MAX_RETRY);
             }
         };
+        if let to @ Some(_) = unfinished_switchover(&start.status) {
+            node.tell(Command::Election(ElectionInput::Switchover { to, reason: ResignReason::Unfinished }))
+                .await;
+        }
         if let Some(since) = self.without_node_since.take() {
             node.tell(Command::Election(ElectionInput::JoinTook(since.elapsed()))).await;
         }

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use flagship_k8s_api::internal::MultiCluster;
 use flagship_k8s_api::{MemberNameText, OperatorOrder, OrderAnswer, OrderKind};
 use flagship_node::{Accepted, Command, ElectionInput, NodeHandle, Order, OrderRefused, PREFLIGHT_TIMEOUT};
-use flagship_types::Pause;
+use flagship_types::{Pause, Term};
+use futures::future::OptionFuture;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -15,9 +16,11 @@ use tokio::time::Instant;
 use tracing::{Instrument, warn};
 
 use crate::api::annotations::{self, Annotation, Order as Asked};
+use crate::api::answers::{ACCEPTED, Answer};
 use crate::api::events::Notice;
 use crate::api::happenings::Happening;
 use crate::api::reasons;
+use crate::api::status_writer::StatusHandle;
 use crate::daemon::tasks::AbortOnDrop;
 use crate::member::history::whole_second;
 use crate::member::running::Member;
@@ -85,21 +88,28 @@ impl Session {
         orders.pending.take_if(|pending| switchover != Some(&pending.annotation));
         for annotation in annotations {
             if orders.obeyed.get(annotation.key) != Some(&annotation.value) {
+                let held = OptionFuture::from(self.status.as_ref().map(StatusHandle::hold_records)).await;
                 match &annotation.order {
                     Ok(Asked::Operator(OrderKind::Switchover, order)) if !self.is_answered(&order.id) => {
                         let Some(result) = orders.preflight(&annotation.value, order, member) else {
                             continue;
                         };
                         let (answer, happening) = switch_over(order, result, &member.node).await;
-                        self.history.kept.last_order = Some(answer);
-                        self.history.tell(happening);
+                        let term = if answer.accepted { member.node.snapshot().term } else { Term::NONE };
+                        self.history.answer(answer, happening.under(term));
                     }
                     _ => self.carry_out(&annotation, &member.node).await,
                 }
                 orders.obeyed.insert(annotation.key, annotation.value);
                 // If the annotation went first, a crash would leave the command without an answer.
                 self.show(Some(member), object.metadata.generation);
+                drop(held);
                 self.flush().await;
+            }
+            // Until the stop is stored, the next process has to find the order.
+            if object.status.as_ref().is_some_and(|stored| Answer::of(&self.history.kept).is_ahead_of(stored))
+            {
+                continue;
             }
             // Storing the answer causes a conflict. The watch then shows the object again, and this is retried.
             if let Err(error) = annotations::remove(&self.api, &self.caller, object, annotation.key).await
@@ -124,8 +134,7 @@ impl Session {
             Ok(Asked::Operator(_, order)) if self.is_answered(&order.id) => return,
             Ok(Asked::Operator(kind, order)) => {
                 let (answer, happening) = give(*kind, order, node).await;
-                self.history.kept.last_order = Some(answer);
-                happening
+                return self.history.answer(answer, happening);
             }
             Ok(Asked::Admit { member: who, reason }) => {
                 node.tell(Command::Election(ElectionInput::Admit(who.clone()))).await;
@@ -238,7 +247,7 @@ fn told(
     };
     let why = if order.reason.is_empty() { String::new() } else { format!(" ({})", order.reason) };
     let notice = match accepted {
-        true => Notice::normal("OrderAccepted", format!("an administrator requested {verb}{why}: {message}")),
+        true => Notice::normal(ACCEPTED, format!("an administrator requested {verb}{why}: {message}")),
         false => Notice::warning(
             "OrderRefused",
             format!(
@@ -258,7 +267,6 @@ fn told(
 #[cfg(test)]
 mod tests {
     use flagship_node::NoPause;
-    use flagship_types::Term;
 
     use super::*;
 

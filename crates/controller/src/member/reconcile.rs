@@ -24,7 +24,8 @@ use crate::daemon::ports::Probe;
 use crate::daemon::tasks::{AbortOnDrop, tell};
 use crate::member::advertised::Advertised;
 use crate::member::cannot_join;
-use crate::member::departure::{Departure, Why, can_hand_over, stays_for_database};
+use crate::member::database::{self, Leave};
+use crate::member::departure::{Departure, HANDOVER_TIMEOUT, Why, can_hand_over};
 use crate::member::ends::End;
 use crate::member::gate_timeout::GateTimer;
 use crate::member::leave::{CANNOT_ORPHAN, Removal, removal};
@@ -80,6 +81,8 @@ struct Noted {
     departure: Option<Departure>,
     /// Not the deletion timestamp, which is from another clock and has whole seconds.
     deletion_seen_at: Option<Instant>,
+    /// Since when a shutdown waits for this member's promotion.
+    shutdown_since: Option<Instant>,
     health: Option<Health>,
     diagnosis: Diagnosis,
     advertised: Advertised,
@@ -255,20 +258,29 @@ impl Session {
         if noted.departure.is_some() && self.is_left_to_namespace(noted) {
             member.leave_out(&self.identity.namespace);
         }
-        let (over, hurry) = noted.departure.as_mut().map_or((None, false), |departure| {
+        let (over, hurry) = noted.departure.as_mut().map_or((None, None), |departure| {
+            departure.has_standby_replica = self.has_standby_replica();
             let is_over = departure.is_over(&snapshot, &progress, Instant::now());
-            let hurry = departure.has_to_hurry(&snapshot, Instant::now());
+            let hurry = departure.hurry(&snapshot, &progress, Instant::now()).filter(|_| !is_over);
             (is_over.then_some(Outcome::Departed(departure.why)), hurry)
         });
-        if hurry {
+        if let Some(reason) = hurry {
             let note = "the daemon is shutting down before a graceful stop could finish, so the payload's \
                 pods are being terminated immediately";
             self.history.tell(Happening::warning("StopHurried", note).under(snapshot.term));
-            member.node.tell(Command::Election(ElectionInput::Retire(ResignReason::LeaseLost))).await;
+            member.node.tell(Command::Election(ElectionInput::Retire(reason))).await;
         }
         let (others, _) = self.context.api.member(&self.identity.owner()).others();
         if noted.status_pace.is_due(others) || over.is_some() {
             self.show(Some(member), self.shown_generation(member));
+        }
+        if let Some(since) = noted.shutdown_since {
+            let waits =
+                database::awaits_promotion(&snapshot, &progress) && since.elapsed() < HANDOVER_TIMEOUT;
+            return (!waits).then_some(Outcome::Interrupted(End::Shutdown));
+        }
+        if self.returns_as_successor(&snapshot, member, noted).await {
+            return Some(Outcome::Rejoin);
         }
         if over.is_none() && self.asks_for_its_name(snapshot.name_in_use, member, noted).await {
             return Some(Outcome::Rejoin);
@@ -276,6 +288,19 @@ impl Session {
         // Whether the object may go also depends on other members, so that it is asked without an edit, too.
         let leaving = noted.departure.is_none() && finalizer::is_deleting(&self.object.borrow());
         if leaving { self.remove(member, noted).await } else { over }
+    }
+
+    /// Whether a deleted standby retired just as the leader stepped down for it. Only a new node can be elected (E58).
+    async fn returns_as_successor(
+        &mut self,
+        snapshot: &Snapshot,
+        member: &Member,
+        noted: &mut Noted,
+    ) -> bool {
+        noted.departure.as_ref().is_some_and(Departure::removes_standby)
+            && noted.deletion_seen_at.is_some_and(|at| database::owes_promotion(snapshot, at.elapsed()))
+            && !pivot::is_moved_away(&self.object.borrow())
+            && self.can_rejoin(&member.settings, member.generation, noted).await
     }
 
     /// Tells when the first gate closes, and when all are open again. Which ones are closed in between only the status
@@ -309,7 +334,8 @@ impl Session {
             return None;
         }
         let waited = noted.deletion_seen_at.get_or_insert_with(Instant::now).elapsed();
-        if stays_for_database(&member.node.snapshot(), &member.progress.borrow(), waited) {
+        let leave = database::may_leave(&member.node.snapshot(), &member.progress.borrow(), waited);
+        if leave == Leave::NotYet {
             return None;
         }
         let policy = self.object.borrow().spec.apply.deletion_policy.unwrap_or(DeletionPolicy::Delete);
@@ -320,6 +346,11 @@ impl Session {
         let newest = self.context.settings(&self.object.borrow()).ok();
         match removal.without_guard(member, newest) {
             Removal::Depart => {
+                if let Leave::For(successor) = leave
+                    && !member.node.retire_for(successor).await
+                {
+                    return None;
+                }
                 self.stall = self.stall.take().filter(|stall| stall.reason != CANNOT_ORPHAN);
                 self.depart(Why::Removal, ResignReason::Removal, member, noted).await;
                 None
@@ -410,8 +441,20 @@ impl Session {
             && can_hand_over(&snapshot);
         // Without the object no later process would finish the stop (E59).
         let is_last = noted.gives_up_for(Why::Removal) && pivot::is_moved_away(&self.object.borrow());
+        let progress = member.progress.borrow().clone();
+        if end == End::Shutdown
+            && noted.departure.is_none()
+            && database::awaits_promotion(&snapshot, &progress)
+        {
+            info!("waiting for the database's promotion before shutdown");
+            (self.ends.shutdown, noted.shutdown_since) = (CancellationToken::new(), Some(Instant::now()));
+            return None;
+        }
+        // Also with a standby replica, which may be shutting down too.
+        let moves_database = database::handover(&snapshot, &progress).is_some();
         let gives_up = end == End::Shutdown
             && (is_last
+                || moves_database
                 || Box::pin(self.must_not_run_on(&snapshot)).await
                 || (hand_over && Box::pin(member.preflight.allows_shutdown_handover()).await));
         if !gives_up {
@@ -458,7 +501,7 @@ impl Session {
         if let (Some(status), Some(seen)) = (&self.status, &object.status) {
             status.compare(seen);
         }
-        if noted.gives_up_for(Why::Shutdown) {
+        if noted.gives_up_for(Why::Shutdown) || noted.shutdown_since.is_some() {
             // The daemon ends, and the next one reads it.
             return None;
         }

@@ -29,7 +29,22 @@ impl Election {
         let successor = self.store_successor(reason, successor);
         self.record.begin_stopping(term);
         let after = self.record.persist_if_voter();
-        self.become_stopping(Stopping { successor, ..Stopping::new(term, reason, after, self.now) });
+        let switchover = successor.clone().filter(|_| reason == ResignReason::Switchover);
+        self.become_stopping(Stopping {
+            successor,
+            switchover,
+            ..Stopping::new(term, reason, after, self.now)
+        });
+    }
+
+    /// The stop or the release that an earlier process left is a switchover to that member (E91).
+    pub(crate) fn resume_switchover(&mut self, to: MemberName) {
+        if let Stage::Stopping(stopping) = &mut self.stage {
+            (stopping.successor, stopping.switchover) = (Some(to.clone()), Some(to));
+        } else if let Some((term, None)) = self.free.released {
+            (self.free.released, self.free.ceded_to) = (Some((term, Some(to.clone()))), Some(to.clone()));
+            self.free.reserve(term, Some(to), ResignReason::Switchover, self.now);
+        }
     }
 
     /// Gives way to a leader, or a vote, that stands higher.
@@ -144,7 +159,10 @@ impl Election {
     /// The payload is gone, and that is stored: the lead is released.
     fn finish_stop(&mut self) {
         let Stage::Stopping(stopping) = &self.stage else { return };
-        let (term, reason, successor) = (stopping.term, stopping.reason, stopping.successor.clone());
+        let (term, reason, successor) = match &stopping.switchover {
+            Some(to) => (stopping.term, ResignReason::Switchover, Some(to.clone())),
+            None => (stopping.term, stopping.reason, stopping.successor.clone()),
+        };
         match reason {
             ResignReason::Switchover => self.free.ceded_to.clone_from(&successor),
             ResignReason::Unhealthy => self.readiness.fail(self.spec.promote_timeout, self.now),
@@ -211,7 +229,9 @@ impl Election {
         self.orders.retired = Some(reason);
         if let Stage::Stopping(stopping) = &mut self.stage {
             // Whatever a lost lease ends has to end at once now.
-            if stopping.is_by_choice() || reason == ResignReason::LeaseLost {
+            let is_hurried = reason == ResignReason::LeaseLost
+                || (reason == ResignReason::Unfinished && stopping.reason == ResignReason::Removal);
+            if stopping.is_by_choice() || is_hurried {
                 stopping.turn_into(reason);
             }
         }

@@ -96,6 +96,8 @@ pub(crate) struct Stopping {
     pub(crate) term: Term,
     pub(crate) reason: ResignReason,
     pub(crate) successor: Option<MemberName>,
+    /// The target of the switchover that began the stop. It stays when the reason changes (E91).
+    pub(crate) switchover: Option<MemberName>,
     pub(crate) since: Instant,
     /// The record version that has to be durable for the next step.
     pub(crate) after: u64,
@@ -113,7 +115,18 @@ impl Stopping {
     /// A stop that begins now, once its record has this version.
     pub(crate) fn new(term: Term, reason: ResignReason, after: u64, now: Instant) -> Self {
         let (directed, began, stopped) = (false, false, false);
-        Self { term, reason, successor: None, since: now, after, directed, began, stopped, stuck: None }
+        Self {
+            term,
+            reason,
+            successor: None,
+            switchover: None,
+            since: now,
+            after,
+            directed,
+            began,
+            stopped,
+            stuck: None,
+        }
     }
 
     /// It was begun because somebody wished for it, and not because this member has to.

@@ -38,6 +38,11 @@ impl Rbac {
     }
 
     #[cfg(test)]
+    pub(crate) fn grant(&mut self, group: &str, resource: &str, verbs: &[&str]) {
+        self.rules.push((None, json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})));
+    }
+
+    #[cfg(test)]
     pub(crate) fn withdraw(&mut self, resource: &str, verbs: &[&str]) {
         for (_, rule) in self.rules.iter_mut().filter(|(_, rule)| rule["resources"] == json!([resource])) {
             rule["verbs"].as_array_mut().unwrap().retain(|verb| !verbs.iter().any(|one| verb == one));

@@ -1,5 +1,6 @@
 //! One API server: what each request does to the store. It knows no time but the one on its clock, and no network.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -27,6 +28,8 @@ pub(crate) struct Server {
     pub(crate) rbac: Rbac,
     /// Who may refuse writes.
     pub(crate) objectors: Vec<Objector>,
+    /// What pods answer through the `proxy` subresource, by the request's path.
+    pub(crate) proxied: BTreeMap<String, Value>,
     /// Makes uids, which are never used again.
     last_uid: u64,
     /// Begins every uid, so that those of two clusters differ.
@@ -67,6 +70,7 @@ impl Server {
             builtin,
             rbac: Rbac::shipped(),
             objectors: Vec::new(),
+            proxied: BTreeMap::new(),
             last_uid: 0,
             name: name.into(),
         };
@@ -132,6 +136,9 @@ impl Server {
         if request.path == "/api" || request.path == "/apis" {
             let kinds: Vec<Kind> = self.kinds().collect();
             return Ok(Answer { code: 200, body: discovery(kinds.iter(), request.path == "/api") });
+        }
+        if let Some(body) = self.proxied.get(&request.path) {
+            return Ok(Answer { code: 200, body: body.clone() });
         }
         let Some(mut target) = Target::of(&request.path) else { return Ok(Answer::not_served()) };
         if let Some(answer) = reviews::answer(request, &target, &self.rbac) {

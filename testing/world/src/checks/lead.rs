@@ -31,7 +31,7 @@ struct Member {
     excused_until: Duration,
     /// It leads, and nothing has justified a stop since.
     must_keep: bool,
-    /// The last term in which it began to hand over.
+    /// The term that it is handing over.
     handover: Option<Term>,
 }
 
@@ -66,8 +66,10 @@ impl KeepsLead {
             if is_too_long || is_shut_down {
                 (member.excused_until, member.must_keep) = (now + self.lease, false);
             }
-            member.handover =
-                site.replicas.iter().find_map(|replica| handover(world, replica)).or(member.handover);
+            let begun = site.replicas.iter().find_map(|replica| handover(world, replica));
+            // A handover that was called off, or never stored, excuses no later stop.
+            let is_stored = |term: &Term| site.object()["status"]["stopping"] == term.0;
+            member.handover = begun.or(member.handover.filter(is_stored));
             match member.acting.and_then(|place| directive(world, &site.replicas[place])) {
                 Some(Directive::Run { .. }) if now >= member.excused_until => member.must_keep = true,
                 Some(Directive::Stop {

@@ -1,15 +1,18 @@
 //! Scripted tests for races that a plan cannot aim at, because each step waits for what the daemons did last.
 
+mod database;
 mod guard;
 mod invalid_spec;
 mod process_lease;
 mod stop_backlog;
+mod switchover;
 mod takeover;
 mod vanished;
 mod watches;
 
 use std::time::Duration;
 
+use flagship_types::Role;
 use serde_json::{Value, json};
 
 use super::World;
@@ -27,6 +30,8 @@ struct Scenario {
     /// The uid of its Deployment.
     deployment: Option<Value>,
     allows_overlap: bool,
+    /// One for each copy of the database.
+    operators: Vec<database::Operator>,
 }
 
 impl Scenario {
@@ -72,7 +77,13 @@ impl Scenario {
         let plan =
             Plan { name, clusters, replicas: 2, neighbours, quorum, payload, spec, faults: Vec::new() };
         let world = World::new(&plan, true);
-        let mut scenario = Self { world, leader: clusters - 1, deployment: None, allows_overlap: !quorum };
+        let mut scenario = Self {
+            world,
+            leader: clusters - 1,
+            deployment: None,
+            allows_overlap: !quorum,
+            operators: Vec::new(),
+        };
         scenario.world.tell(format!("seed {seed}, {plan:?}"));
         scenario.until(60, "the best member leads", |it| it.running() == [it.leader]);
         scenario.run(8);
@@ -90,23 +101,36 @@ impl Scenario {
     }
 
     fn patch(&self, patch: &Value) {
-        self.with_server(|server, key| {
-            server.change(key, "kubectl", "", |object| merge_patch(object, patch));
+        self.patch_at(self.leader, patch);
+    }
+
+    fn patch_at(&self, cluster: ClusterId, patch: &Value) {
+        let site = &self.world.sites[cluster];
+        site.cluster.with(|server, _| {
+            server.change(&site.member(), "kubectl", "", |object| merge_patch(object, patch));
         });
+    }
+
+    /// Whether the first leader's node gives up the lead, whether or not that is stored.
+    fn is_stopping(&self) -> bool {
+        let mut nodes = self.site().replicas.iter().filter_map(|replica| self.world.network.node(replica.id));
+        nodes.any(|node| node.snapshot().role == Role::Stopping)
     }
 
     /// Starts a fault in the first leader's cluster.
     fn inject(&mut self, fault: Fault, seconds: u64) {
+        self.inject_at(self.leader, fault, seconds);
+    }
+
+    fn inject_at(&mut self, cluster: ClusterId, fault: Fault, seconds: u64) {
         let at_ms = u64::try_from(self.world.now.as_millis()).unwrap();
-        self.world.begin(&Timed {
-            at_ms,
-            lasts_ms: seconds * 1000,
-            whose: Whose::Cluster(self.leader),
-            fault,
-        });
+        self.world.begin(&Timed { at_ms, lasts_ms: seconds * 1000, whose: Whose::Cluster(cluster), fault });
     }
 
     fn step(&mut self) {
+        for operator in &mut self.operators {
+            operator.reconcile(&self.world);
+        }
         let world = &mut self.world;
         world.now += world.turn();
         virt::stand_at(world.now);
