@@ -24,7 +24,7 @@ impl Election {
         }
     }
 
-    fn has_database_failed(&self) -> bool {
+    pub(crate) fn has_database_failed(&self) -> bool {
         self.database.is_some_and(|own| own.hands_over)
     }
 

@@ -165,6 +165,8 @@ impl Election {
         };
         match reason {
             ResignReason::Switchover => self.free.ceded_to.clone_from(&successor),
+            // The in-sync set says when a failed database is fit to lead again.
+            ResignReason::Unhealthy if self.has_database_failed() => {}
             ResignReason::Unhealthy => self.readiness.fail(self.spec.promote_timeout, self.now),
             _ => {}
         }

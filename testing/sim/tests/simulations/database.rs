@@ -112,6 +112,7 @@ fn a_failed_primary_hands_over_and_so_does_its_successor_soon_after() {
         assert_eq!(world.leaders(), [A]);
         world.run_until("B commits", secs(45.0), |world| commits(world, B));
         await_primary(&mut world, B);
+        assert_eq!(world.machine(A).unwrap().election().lapse(), None, "A is a failover target again");
         world.run_until("B fails", secs(180.0), |world| !world.takes_writes(B));
         world.run_until("A commits", secs(75.0), |world| commits(world, A));
         assert_eq!(world.violations(), [], "{}", world.report());
