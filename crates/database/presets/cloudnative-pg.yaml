@@ -163,10 +163,10 @@ rewind:
     ask() { psql -XAtc "$1" "$(postgres -C primary_conninfo)"; }
     own=$(pg_controldata | awk '/^(Latest checkpoint.s TimeLineID|Min recovery ending loc.s timeline):/ && $NF > n {n = $NF} END {print n}')
     # The copy resumes where the primary's history leaves the copy's timeline.
-    fork=$(ask "select convert_from(pg_read_binary_file('pg_wal/' || max(f)), 'LATIN1') from pg_ls_dir('pg_wal') f
+    fork=$(ask "select convert_from(pg_read_binary_file('pg_wal/' || max(f)), 'LATIN1') from pg_ls_dir('pg_wal', true, false) f
       where f ~ '^[0-9A-F]{8}[.]history$'" | awk -v own="$own" '$1 == own {print $2}')
     [[ $fork =~ ^[0-9A-F]+/[0-9A-F]+$ ]] || exit 0
-    kept=$(ask "select count(*) from pg_ls_dir('pg_wal') f
+    kept=$(ask "select count(*) from pg_ls_dir('pg_wal', true, false) f
       where f ~ '^[0-9A-F]{24}$' and right(f, 16) <= right(pg_walfile_name('$fork'::pg_lsn + 1), 16)")
     if [ "$kept" = 0 ]; then echo "the primary no longer has the WAL from $fork, where the copies diverged" >&2; exit 3; fi
   command:

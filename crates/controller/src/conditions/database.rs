@@ -34,7 +34,8 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
         _ if let Some(DatabaseMemberStatus { name, .. }) = with(DatabaseRole::Diverged) => ("Diverged", format!(
             "the copy of {name} has changes that the primary lacks, so it cannot follow. After a force-lead they may be \
              acknowledged commits: save them first. Discard them with flagship database \
-             rewind, or copy the data again with flagship database rebuild")),
+             rewind, or copy the data again with flagship database rebuild. With spec.database.autoRewind, status.database of \
+             {name} says whether that is needed")),
         (None, _) => ("NoPrimary", format!("no primary is known to be running: {}", roles(status))),
         (_, standby) if let Some(obstacle) = status.members.iter().find_map(obstacle)
             && (standby.is_some() || status.durability == Durability::Asynchronous) => ("MoveBlocked", obstacle),
