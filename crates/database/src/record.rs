@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Record {
-    /// On a primary: it has lost part of its log, which the other copy may have.
+    /// It lost part of its log as the primary, which the other copy may have. A follower keeps this until it is rebuilt.
     pub behind: bool,
     /// On a primary: the timeline and offset at which it restarted, if the standby left the set before the logs could be
     /// compared.

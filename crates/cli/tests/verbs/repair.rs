@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use flagship_cli::Exit;
+use flagship_database::Preset;
 use serde_json::{Value, json};
 
 use crate::database::{Change, OBJECT, PROBE, admit, expect, fleet, object, run, set, spec, status};
@@ -127,6 +128,13 @@ async fn a_refused_repair_writes_nothing() {
     refused(REWIND, "not a follower", |_, b| probe(b)["isPrimary"] = json!(true)).await;
     refused(REWIND, "system identifier", |_, b| object(b)["status"]["systemID"] = json!("43")).await;
     refused(REWIND, "system identifier", |_, b| object(b)["status"]["systemID"] = Value::Null).await;
+    refused(REWIND, "lost part of its log", |_, b| {
+        let site =
+            Preset::built_in("cloudnative-pg").unwrap().site(Default::default(), Default::default()).unwrap();
+        let record = json!({"record": [site.observe(object(b), None).id, {"behind": true}]});
+        object(b)["metadata"]["annotations"]["kube-vip.io/database"] = json!(record.to_string());
+    })
+    .await;
     refused(REWIND, "has no pod", |_, b| object(b)["status"]["currentPrimary"] = Value::Null).await;
     refused(REWIND, "no rewind command", |_, b| {
         let preset = include_str!("../../../database/presets/cloudnative-pg.yaml").split("\nrewind:").next();

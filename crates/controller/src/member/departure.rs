@@ -211,7 +211,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn in_quorum_a_planned_stop_hurries_before_the_daemon_ends() {
         let now = Instant::now();
-        let stop = Directive::Stop { term: Term(7), reason: flagship_node::ResignReason::Operator };
+        let stop = Directive::Stop { term: Term(7), reason: ResignReason::Operator };
         let mut stopping = Snapshot { role: Role::Stopping, directive: stop, ..snapshot() };
         let late = now + HANDOVER_TIMEOUT - stopping.stop_grace;
         let mut departure = Departure::new(Why::Shutdown, Role::Leader, now);

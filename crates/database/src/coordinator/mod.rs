@@ -220,6 +220,7 @@ impl Coordinator {
             false => seen.record.rewindable && !self.rewind.is_done(),
         };
         Record {
+            behind,
             rewindable,
             rewinding: rewindable && settings.halt && self.halts_for_rewind(seen),
             ..Record::default()
@@ -237,6 +238,8 @@ impl Coordinator {
             Probe::Stopped { .. } if !seen.fenced && !seen.settings.halt => DatabaseRole::Unknown,
             Probe::Stopped { .. } => DatabaseRole::Halted,
             Probe::Primary(_) if seen.settings.primary || seen.writes == 0 => DatabaseRole::Primary,
+            // It has written other records at the same positions, which a stream may not notice.
+            Probe::Standby { .. } if seen.record.behind && !seen.settings.primary => DatabaseRole::Diverged,
             Probe::Standby { .. } if self.timers.diverged.exceeds(DIVERGED_AFTER) => DatabaseRole::Diverged,
             Probe::Standby { .. } if !seen.settings.primary => DatabaseRole::Standby,
             _ => DatabaseRole::Unknown,

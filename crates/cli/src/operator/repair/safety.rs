@@ -127,6 +127,10 @@ impl Repair<'_> {
             !seen.settings.primary && !seen.changing && !matches!(seen.probe, Probe::Primary(_)),
             format!("{copy} is not a follower yet. Wait until its daemon has demoted it: flagship status -w"),
         )?;
+        require(
+            !seen.record.behind,
+            self.rebuild_instead("it lost part of its log while it was the primary"),
+        )?;
         // An operator may stop reporting the identifier of a halted database.
         require(
             seen.identity == identity || (seen.identity == 0 && is_halted(object)),

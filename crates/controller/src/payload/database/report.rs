@@ -34,7 +34,7 @@ pub(super) fn status(
         lag_bytes: (seen.replication().filter(|_| name != me))
             .and_then(|stream| stream.written.saturating_sub(stream.flushed).try_into().ok()),
         move_blocked: report.obstacle.map(|obstacle| obstacle.as_str().into()),
-        may_be_ahead: name != me && seen.record.standby_may_be_ahead(),
+        may_be_ahead: name != me && seen.settings.primary && seen.record.standby_may_be_ahead(),
     };
     let listed =
         copies().find(|copy| copy.member != *me).map(|copy| (copy.member.clone(), DatabaseReport::default()));
@@ -46,7 +46,10 @@ pub(super) fn status(
         "this copy is not the one on record, because its object or its data was replaced. If it holds the data that you \
          want, run flagship fleet force-lead for this member. Otherwise run flagship database rebuild",
     );
-    let problems = replaced.into_iter().chain(problems.iter().map(String::as_str));
+    let damaged = (seen.record.behind && !seen.settings.primary).then_some(
+        "this copy lost part of its log while it was the primary, so it cannot be rewound: run flagship database rebuild",
+    );
+    let problems = replaced.or(damaged).into_iter().chain(problems.iter().map(String::as_str));
     DatabaseStatus {
         name: spec.name.clone(),
         preset: spec.preset.clone(),

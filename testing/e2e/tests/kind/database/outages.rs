@@ -10,7 +10,7 @@ use super::fleet::Fleet;
 use super::health::{Start, eventually, recover, settle, within};
 use super::member::Member;
 use super::timeline::now;
-use super::{Results, cli};
+use super::{Results, cli, rewinds};
 
 const FAILOVER: Duration = Duration::from_secs(75);
 /// Shorter than the default `failoverTimeout`.
@@ -87,14 +87,17 @@ pub(super) async fn rolled_back(fleet: &Fleet, results: &mut Results) -> Result<
     let (name, lost) = (writer.site.name, commits::count_missing(writer, &acknowledged).await?);
     ensure!(lost == 0, "{name} commits again after {resumed:.1} s, without {lost} acknowledged ids");
     results.target("the failover from a rolled-back primary", resumed, FAILOVER.as_secs_f64());
-    let finished = finish(fleet, start).await?;
+    rewinds::await_divergence(fleet).await?;
+    rewinds::refused_rewind(fleet, old).await?;
+    fleet.flagship(&["database", "rebuild", old.site.name, "--yes"]).await?;
+    let finished = commits::verify(fleet, start, Primary::Moved).await?;
     eventually(async || {
         let missing = commits::count_missing(old, &acknowledged).await?;
         ensure!(missing == 0, "the rolled-back copy is in sync, but lacks {missing} ids");
         Ok(())
     })
     .await?;
-    Ok(format!("commits resumed after {resumed:.1} s; {finished}"))
+    Ok(format!("commits resumed after {resumed:.1} s; {finished}; rebuilt"))
 }
 
 async fn announced_takeover(

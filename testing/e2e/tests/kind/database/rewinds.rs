@@ -91,12 +91,12 @@ async fn discard_log(primary: &Member) -> Result<()> {
     .await
 }
 
-async fn refused_rewind(fleet: &Fleet, member: &Member) -> Result<String> {
+pub(super) async fn refused_rewind(fleet: &Fleet, member: &Member) -> Result<String> {
     let (args, started) = (["database", "rewind", member.site.name, "--yes"], Instant::now());
     let answer = cli::output(&fleet.members.each_ref(), &args, REFUSAL).await;
     let took = started.elapsed();
     let managers = member.cluster().await?["metadata"]["managedFields"].to_string();
-    ensure!(!managers.contains("flagship-repair"), "rewind halted the copy, although the log is gone");
+    ensure!(!managers.contains("flagship-repair"), "rewind halted a copy that it cannot repair");
     let cli::Output { succeeded, text } = answer?;
     let outcome = format!("rewind ended after {took:.1?} with {text:?}");
     ensure!(!text.contains("Halting"), "the copy was halted: {outcome}");
@@ -140,6 +140,6 @@ async fn cut_and_diverge(fleet: &Fleet, start: Start<'_>) -> Result<String> {
     start.primary.sql(&commit).await.map(|_| marker)
 }
 
-async fn await_divergence(fleet: &Fleet) -> Result<()> {
+pub(super) async fn await_divergence(fleet: &Fleet) -> Result<()> {
     eventually(async || diverged(fleet).await?.map(drop).context("the old primary has not diverged")).await
 }

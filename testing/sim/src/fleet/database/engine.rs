@@ -179,6 +179,10 @@ impl World {
         if self.database.sites[to].running.primary || !self.can_stream_from(from) || !self.database_runs(to) {
             return;
         }
+        if self.database.sites[to].record.behind && self.may_repair(to) {
+            self.database.sites[to] = Site::empty(now);
+            return;
+        }
         let is_slow = self.either_suffers(DatabaseFault::SlowReplication);
         let batch = if is_slow { usize::from(now.is_multiple_of(4 * TICK)) } else { 50 };
         let [source, standby] = self.database.sites.get_disjoint_mut([from, to]).expect("two sites");
@@ -190,14 +194,18 @@ impl World {
             return;
         }
         let patience = if setup.auto_rewind && standby.record.rewindable { LATE_REWIND } else { REWIND };
-        // The command refuses a copy that is in the set.
         if source.running.primary
             && now >= *standby.diverged_since.get_or_insert(now) + patience
-            && self.is_healthy_primary(from)
-            && self.stored_set(from).is_some_and(|set| set.standby.is_none())
+            && self.may_repair(to)
         {
             self.rewind(to);
         }
+    }
+
+    /// The commands refuse a copy that is in the set.
+    fn may_repair(&self, host: Host) -> bool {
+        self.is_healthy_primary(1 - host)
+            && self.stored_set(1 - host).is_some_and(|set| set.standby.is_none())
     }
 
     fn commit(&mut self, host: Host, setup: Setup) {
