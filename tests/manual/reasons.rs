@@ -22,12 +22,17 @@ const OTHER_FILES: [&str; 6] = [
     "fencing/policy.rs",
     "serving/ledger.rs",
 ];
-/// Words of Kubernetes, a reason for hooks, and a hindrance that is only ever a warning.
+/// Words of Kubernetes, two Events, a reason for hooks, and a hindrance that is only ever a warning.
 const OTHER_WORDS: &[&str] = &[
     "Cluster",
     "ClusterRole",
     "ClusterRoleBinding",
+    "DaemonSet",
     "ExitCode",
+    "HandoverFailed",
+    "OrderAccepted",
+    "ReplicaSet",
+    "StatefulSet",
     "MutatingWebhookConfiguration",
     "Namespaced",
     "Role",

@@ -18,9 +18,8 @@ use crate::hints::Hints;
 use crate::liveness::Renewal;
 use crate::workloads::Workloads;
 
-pub(crate) use commits::CommitsStopped;
 use compose::MILD;
-pub(crate) use database::{CopyView, DatabaseView, STANDBY_AHEAD};
+pub(crate) use database::{CommitsStopped, CopyView, DatabaseView, STANDBY_AHEAD};
 
 /// What a cluster answered.
 pub(crate) struct Answer {

@@ -3,31 +3,14 @@
 use flagship_k8s_api::internal::{CommitsStoppedStatus, MultiClusterStatus};
 use flagship_types::DatabaseRole;
 use jiff::{SignedDuration, Timestamp};
-use serde::Serialize;
 
-use super::{DatabaseView, FleetView, MemberView};
+use super::{CommitsStopped, DatabaseView, FleetView, MemberView};
 use crate::hints::as_text;
 use crate::liveness::age;
 
 const PROMOTING: &str = "Promoting";
 /// A promotion that takes longer raises an alarm.
 const PROMOTION: SignedDuration = SignedDuration::from_secs(60);
-
-/// The database cannot commit, or may be unable to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct CommitsStopped {
-    /// The leader's reason, or else Promoting, NoPrimary or NoLeader.
-    reason: String,
-    /// The whole sentence.
-    pub(crate) message: String,
-    since: Option<Timestamp>,
-    failover_at: Option<Timestamp>,
-    /// False if it rests on a stale status, or on a copy whose state is unknown.
-    pub(crate) certain: bool,
-    /// False while it is an ordinary step of a move.
-    pub(crate) alarm: bool,
-}
 
 impl CommitsStopped {
     /// `statuses` are those of the members found.
@@ -130,17 +113,6 @@ impl CommitsStopped {
     fn inferred(reason: &str, certain: bool, cause: &str) -> Self {
         let message = format!("commits {} stopped: {cause}", if certain { "are" } else { "may be" });
         Self { reason: reason.into(), message, since: None, failover_at: None, certain, alarm: true }
-    }
-
-    /// Whether the standby takes over unless commits resume first.
-    pub(super) fn has_failover(&self) -> bool {
-        self.failover_at.is_some()
-    }
-
-    /// The sentence as a line of its own. `fleet` is for output that covers several.
-    pub(crate) fn line(&self, fleet: Option<&str>) -> String {
-        let fleet = fleet.map(|callsign| format!("{callsign}: ")).unwrap_or_default();
-        format!("{}{fleet}{}", if self.alarm { "!! " } else { "" }, self.message)
     }
 }
 

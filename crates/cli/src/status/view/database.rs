@@ -6,7 +6,6 @@ use flagship_types::MoveObstacle;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::CommitsStopped;
 use crate::hints::as_text;
 
 /// The reason of DatabaseInSync while a copy may be ahead of the primary.
@@ -30,6 +29,35 @@ pub(crate) struct DatabaseView {
     /// The newest in-sync set.
     #[serde(skip)]
     set: Option<InSyncStatus>,
+}
+
+/// The database cannot commit, or may be unable to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CommitsStopped {
+    /// The leader's reason, or else Promoting, NoPrimary or NoLeader.
+    pub(super) reason: String,
+    /// The whole sentence.
+    pub(crate) message: String,
+    pub(super) since: Option<Timestamp>,
+    pub(super) failover_at: Option<Timestamp>,
+    /// False if it rests on a stale status, or on a copy whose state is unknown.
+    pub(crate) certain: bool,
+    /// False while it is an ordinary step of a move.
+    pub(crate) alarm: bool,
+}
+
+impl CommitsStopped {
+    /// Whether the standby takes over unless commits resume first.
+    fn has_failover(&self) -> bool {
+        self.failover_at.is_some()
+    }
+
+    /// The sentence as a line of its own. `fleet` is for output that covers several.
+    pub(crate) fn line(&self, fleet: Option<&str>) -> String {
+        let fleet = fleet.map(|callsign| format!("{callsign}: ")).unwrap_or_default();
+        format!("{}{fleet}{}", if self.alarm { "!! " } else { "" }, self.message)
+    }
 }
 
 /// One member's copy.
