@@ -132,8 +132,7 @@ impl Nodes {
         self.containers.retain(|_, container| container.ends_at.is_none_or(|end| end > now));
         for sandbox in self.sandboxes.values_mut() {
             let outage = self.lost.get(&sandbox.node).map(|(outage, _)| *outage);
-            let is_isolated = self.isolates_guarded_pods && !sandbox.is_probe();
-            let outage = outage.or(is_isolated.then_some(Outage::Network));
+            sandbox.is_isolated = self.isolates_guarded_pods && !sandbox.is_probe();
             sandbox.has_guard_image = !self.without_guard_image.contains(&sandbox.node);
             if sandbox.go_on(&mut self.network.lock(), outage, now) {
                 self.stopped_by_guard = Some(sandbox.pod.clone());

@@ -49,6 +49,8 @@ pub(super) struct Sandbox {
     arguments: Arguments,
     has_image: bool,
     pub(super) has_guard_image: bool,
+    /// Its packets are dropped, while its node works.
+    pub(super) is_isolated: bool,
     /// How long the application takes to exit after SIGTERM.
     ends_in: Duration,
     grace: Duration,
@@ -83,6 +85,7 @@ impl Sandbox {
             arguments,
             has_image: pod["spec"]["containers"][0]["image"] != MISSING_IMAGE,
             has_guard_image: true,
+            is_isolated: false,
             ends_in: ends_in(pod),
             grace: Duration::from_secs(pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(30)),
             status,
@@ -125,7 +128,8 @@ impl Sandbox {
             self.exit(code, now);
             return false;
         }
-        let Some(output) = guard.poll((outage != Some(Outage::Network)).then_some(network), now) else {
+        let is_connected = outage != Some(Outage::Network) && !self.is_isolated;
+        let Some(output) = guard.poll(is_connected.then_some(network), now) else {
             return false;
         };
         let was_undisturbed = self.runs() && self.ends_at.is_none();

@@ -90,6 +90,11 @@ fn is_ready(pod: &Value) -> bool {
 fn create_pod(server: &mut Server, key: &Key, owner: &Value) {
     let mut pod = owner["spec"]["template"].clone();
     pod["metadata"]["ownerReferences"] = owner_of(owner);
+    if owner["kind"] == "ReplicaSet"
+        && let Some((_, hash)) = text(&owner["metadata"]["name"]).rsplit_once('-')
+    {
+        pod["metadata"]["labels"]["pod-template-hash"] = json!(hash);
+    }
     server.make(key, MANAGER, &pod);
 }
 

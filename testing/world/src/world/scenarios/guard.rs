@@ -232,11 +232,11 @@ fn nothing_rolls_while_one_node_lacks_the_guards_image() {
     let mut fleet = Scenario::with_a_bad_node();
     fleet.patch(&json!({"spec": guard(true)}));
     fleet.until_both_serve_unguarded(140);
-    // A cordon does not mend the node.
+    // A cordon does not fix the node.
     fleet.change_nodes(|nodes| nodes.drained = [2].into());
     fleet.stays_untouched(130);
     fleet.ends_unharmed(2);
-    fleet.change_nodes(|nodes| nodes.without_guard_image.clear());
+    fleet.change_nodes(|nodes| (nodes.drained, nodes.without_guard_image) = Default::default());
     fleet.until(140, "all pods are guarded", |it| it.reason_of("Guarded") == "AllPodsGuarded");
 }
 
