@@ -177,7 +177,7 @@ impl Election {
             Input::Forget(member) => self.on_forget(&member),
             Input::Retire(reason) => self.on_retire(reason),
             Input::Switchover { to: Some(to), reason: ResignReason::Unfinished } => {
-                self.resume_switchover(to)
+                self.resume_switchover(to);
             }
             Input::Switchover { to, reason } => self.on_switchover(to, reason),
             Input::Preflight(input) => self.on_preflight(input),

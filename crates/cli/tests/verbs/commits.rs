@@ -186,7 +186,7 @@ async fn the_sentence_claims_only_what_is_known() {
         let stopped = stopped(&fleet(change).await, flags).await;
         match words {
             Some(words) => {
-                assert!(stopped.to_string().contains(words) && stopped["alarm"] == true, "{at}: {stopped}")
+                assert!(stopped.to_string().contains(words) && stopped["alarm"] == true, "{at}: {stopped}");
             }
             None => assert_eq!(stopped, Value::Null, "{at}"),
         }

@@ -148,7 +148,7 @@ async fn a_refused_repair_writes_nothing() {
     refused(REBUILD, "replace spec.bootstrap", |_, b| object(b)["spec"]["bootstrap"] = json!({"initdb": {}}))
         .await;
     refused(REBUILD, "empty destination", |_, b| {
-        object(b)["spec"]["plugins"] = json!([{"isWALArchiver": true}])
+        object(b)["spec"]["plugins"] = json!([{"isWALArchiver": true}]);
     })
     .await;
     refused(REBUILD, "cannot list persistentvolumeclaims", |_, b| b.forbidden.push(CLAIMS)).await;

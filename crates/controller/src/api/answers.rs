@@ -83,7 +83,7 @@ mod tests {
         let others: [fn(&mut MultiClusterStatus); 4] = [
             |status| status.stopping = Some(9),
             |status| {
-                status.history.push(HistoryEntry { kind: CALLED_OFF.into(), ..status.history[0].clone() })
+                status.history.push(HistoryEntry { kind: CALLED_OFF.into(), ..status.history[0].clone() });
             },
             // A later dry run has no history entry.
             |status| status.last_order.as_mut().unwrap().time.0 += jiff::SignedDuration::from_secs(1),

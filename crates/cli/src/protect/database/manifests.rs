@@ -54,7 +54,7 @@ pub(super) fn readiness(cluster: &Value) -> Option<Value> {
     if !matches!(probe["periodSeconds"].as_u64(), Some(1..=3)) {
         wanted["periodSeconds"] = 3.into();
     }
-    (spec["instances"].as_u64() >= Some(3) && super::changes(probe, &wanted)).then_some(wanted)
+    (spec["instances"].as_u64() >= Some(3) && changes(probe, &wanted)).then_some(wanted)
 }
 
 /// The merge patch with which a Cluster can follow its peer.
@@ -148,4 +148,14 @@ fn remove(object: &mut Value, path: &str) -> bool {
     let (parent, key) = path.rsplit_once('.').unwrap_or_default();
     let parent = object.pointer_mut(&format!("/{}", parent.replace('.', "/")));
     parent.and_then(Value::as_object_mut).and_then(|fields| fields.remove(key)).is_some()
+}
+
+pub(super) fn patched(object: &Value, patch: &Value) -> Value {
+    let mut object = object.clone();
+    merge(&mut object, patch);
+    object
+}
+
+pub(super) fn changes(object: &Value, patch: &Value) -> bool {
+    patched(object, patch) != *object
 }

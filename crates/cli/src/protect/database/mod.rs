@@ -27,7 +27,7 @@ use crate::application::permissions;
 use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, items, kind};
 use crate::writer::{WriterArgs, read, say};
-use manifests::Endpoint;
+use manifests::{Endpoint, changes, patched};
 use services::Services;
 use shared::Shared;
 
@@ -359,14 +359,4 @@ async fn running(roots: &Roots, from: &Site) -> Result<Vec<(ObjectId, Value)>, S
         found.extend(live.map(|live| (id.clone(), live)));
     }
     Ok(found)
-}
-
-fn patched(object: &Value, patch: &Value) -> Value {
-    let mut object = object.clone();
-    merge(&mut object, patch);
-    object
-}
-
-fn changes(object: &Value, patch: &Value) -> bool {
-    patched(object, patch) != *object
 }

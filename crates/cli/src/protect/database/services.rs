@@ -157,7 +157,7 @@ impl Services {
             port["targetPort"] = peer.port().into();
         }
         let patch = json!({"spec": {"selector": null, "ports": ports}});
-        if super::changes(live, &patch) {
+        if super::manifests::changes(live, &patch) {
             writer.patch(cluster, &name, &Patch::Merge(&patch), "is routed by the daemon").await?;
         }
         // Kubernetes keeps the endpoints of a removed selector, which would send clients to a standby.

@@ -152,7 +152,7 @@ impl Coverage {
                 sweep.error = Some(TrialError::Failed(why));
             }
             Err(TrialError::Inconclusive(why)) => {
-                _ = sweep.error.get_or_insert(TrialError::Inconclusive(placed(why)))
+                _ = sweep.error.get_or_insert(TrialError::Inconclusive(placed(why)));
             }
             Err(error) => _ = sweep.error.get_or_insert(error),
         }

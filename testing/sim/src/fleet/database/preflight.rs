@@ -17,7 +17,7 @@ pub(super) struct Preflight {
 impl World {
     pub(super) fn enable_preflights(&mut self, host: Host) {
         self.with_machine(host, |machine, now| {
-            machine.tell(ElectionInput::Preflight(PreflightInput::Enable), now)
+            machine.tell(ElectionInput::Preflight(PreflightInput::Enable), now);
         });
     }
 
