@@ -41,12 +41,10 @@ impl Coordinator {
     pub(super) fn track_replication(&mut self, view: &DatabaseView, seen: &Observation, now: Instant) {
         let is_stalled = match seen.probe {
             Probe::Primary(Some(stream)) => {
-                view.peer.is_none()
-                    && stream.flushed < stream.written
+                stream.flushed < stream.written
                     && self.previous.is_none_or(|before| before.flushed >= stream.flushed)
             }
-            Probe::Primary(None) => view.peer.is_none(),
-            Probe::Unreadable => true,
+            Probe::Primary(None) | Probe::Unreadable => true,
             // The primary may be running behind a blocked probe, and the standby is not.
             Probe::Unknown => {
                 view.peer.as_ref().is_none_or(|(_, peer)| peer.id != 0 && peer.role != DatabaseRole::Standby)
@@ -151,9 +149,13 @@ impl Coordinator {
     }
 
     fn is_standby_lost(&self, view: &DatabaseView, seen: &Observation) -> bool {
-        self.policy.durability == Durability::Synchronous
-            && (self.timers.stalled.exceeds(STALL_TIMEOUT)
-                || (seen.takes_writes() && self.is_standby_overdue(view)))
+        let is_stalled = self.timers.stalled.exceeds(STALL_TIMEOUT);
+        let is_lost = match seen.takes_writes() {
+            true => (is_stalled && view.peer.is_none()) || self.is_standby_overdue(view),
+            false => is_stalled,
+        };
+        is_lost
+            && self.policy.durability == Durability::Synchronous
             && self.bug != Some(PlantedBug::StandbyNeverRemoved)
     }
 
