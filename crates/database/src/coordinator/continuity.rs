@@ -22,6 +22,8 @@ pub(super) struct Continuity {
     last: Option<Answer>,
     /// The standby's last confirmed offset.
     confirmed: u64,
+    /// The timeline on which it last streamed.
+    followed: Option<u64>,
     /// The end of the standby's log, as known before the current observation began.
     standby_end: Option<LogPosition>,
     /// Where the log was after a restart, until the standby has followed or its log has been compared.
@@ -55,6 +57,12 @@ pub fn is_ahead(standby: LogPosition, primary: LogPosition) -> bool {
 impl Continuity {
     pub(super) fn is_behind(&self) -> bool {
         self.is_behind
+    }
+
+    /// Whether another local instance has become the primary since the standby last streamed. It may have lagged by less than
+    /// a probe can see, so the standby stays in the set until it can be compared.
+    pub(super) fn awaits_comparison(&self) -> bool {
+        self.uncompared().zip(self.followed).is_some_and(|(restart, followed)| restart.timeline != followed)
     }
 
     /// Whether the primary is down, or so recently back that the standby cannot be expected to stream.
@@ -106,6 +114,13 @@ impl Continuity {
 }
 
 impl Coordinator {
+    /// Whether commits stay stopped, although the standby is lost, because only it may have all of them.
+    pub(super) fn needs_standby(&self, view: &DatabaseView) -> bool {
+        let is_missing = view.peer.is_none() || self.is_standby_overdue(view);
+        view.in_sync.as_ref().is_some_and(|set| set.standby.is_some())
+            && (self.continuity.is_behind() || (self.continuity.awaits_comparison() && is_missing))
+    }
+
     pub(super) fn track_continuity(&mut self, view: &DatabaseView, seen: &Observation, now: Instant) {
         if !seen.is_read() {
             return;
@@ -136,7 +151,8 @@ impl Coordinator {
         }
         state.is_behind |= end.offset < state.confirmed;
         if let Some(stream) = stream {
-            (state.confirmed, state.restart, state.was_in_sync) = (stream.flushed, None, false);
+            (state.confirmed, state.followed) = (stream.flushed, Some(end.timeline));
+            (state.restart, state.was_in_sync) = (None, false);
         } else if is_comparable(set) {
             state.is_behind |= earlier_end.is_some_and(|standby| is_ahead(standby, end));
             self.compare_restart(view, set, standby_end);

@@ -258,8 +258,7 @@ impl Coordinator {
         report.disconnected_at = seen.log.filter(|_| seen.disconnected && role != DatabaseRole::Unrelated);
         report.obstacle = self.obstacle(role, view, seen);
         report.hands_over = self.outage.hands_over;
-        report.behind =
-            self.continuity.is_behind() && view.in_sync.as_ref().is_some_and(|set| set.standby.is_some());
+        report.behind = self.needs_standby(view);
         if role == DatabaseRole::Primary {
             (report.limits, report.replaced) = (seen.limits, seen.record.replaced);
         }

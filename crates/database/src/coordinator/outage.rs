@@ -23,7 +23,7 @@ const MAX_STEP: Duration = Duration::from_secs(10);
 pub enum Cause {
     /// The primary does not run, or takes no connections.
     PrimaryDown,
-    /// The primary has lost part of its log.
+    /// The primary has lost part of its log, or may have.
     PrimaryBehind,
     /// They wait for the other member's copy.
     WaitingForStandby,
@@ -137,7 +137,7 @@ impl Coordinator {
             view.peer.as_ref().is_some_and(|(peer, report)| set.copies().any(|copy| copy.is(peer, *report)));
         let failover_in =
             self.policy.down_timeout.filter(|_| has_successor).and_then(|timeout| match cause? {
-                Cause::PrimaryBehind => Some(Duration::ZERO),
+                Cause::PrimaryBehind => self.continuity.is_behind().then_some(Duration::ZERO),
                 cause => cause.is_local().then(|| (timeout + extra).saturating_sub(state.downtime)),
             });
         state.stopped = cause.map(|cause| Stopped { cause, lasted, failover_in });
@@ -150,7 +150,9 @@ impl Coordinator {
         let waits = |backlog: Duration| backlog >= STOPPED_AFTER;
         let is_reconnecting = seen.takes_writes() && self.continuity.is_reconnecting();
         match seen.probe {
-            _ if self.continuity.is_behind() && has_standby => Some(Cause::PrimaryBehind),
+            _ if self.needs_standby(view) && (self.continuity.is_behind() || seen.takes_writes()) => {
+                Some(Cause::PrimaryBehind)
+            }
             Probe::Missing => Some(Cause::PrimaryDown),
             _ if Self::is_down(view, seen) => Some(match !has_standby && self.is_restart_expected(seen) {
                 true => Cause::Promoting,

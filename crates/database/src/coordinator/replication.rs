@@ -166,7 +166,7 @@ impl Coordinator {
         let waits = seen.settings.wait && seen.replication().is_none_or(|stream| stream.synchronous);
         let is_unwanted = self.policy.durability == Durability::Asynchronous || view.has_standby_left;
         let is_useless = is_replaced || self.is_standby_lost(view, seen);
-        !waits || is_unwanted || (is_useless && !self.continuity.is_behind())
+        !waits || is_unwanted || (is_useless && !self.needs_standby(view))
     }
 
     /// The committed set has only this copy: lets commits continue, and adds the standby when it is back.

@@ -168,6 +168,13 @@ fn a_primary_that_has_lost_commits_waits_for_an_unreachable_standby() {
     await_primary(&mut world, B);
 }
 
+/// The promoted replica lags by less than a probe sees, and the standby is down before the logs can be compared.
+#[test]
+fn a_local_failover_waits_for_a_standby_that_cannot_be_compared() {
+    let plan = Databases.draw(1857, Some("lost-log"), None);
+    assert_eq!(Databases.run(&plan, 1857, false).violations, []);
+}
+
 #[test]
 fn the_old_primary_is_rewound_after_a_cut_but_not_after_force_lead() {
     let mut world = fleet(DEFAULT, &[(0.0, 40.0, Fault::Split { side: vec![A] })]);

@@ -63,7 +63,9 @@ impl Situation<'_> {
         match cause {
             Cause::PrimaryDown => format!("the primary in {me} is down"),
             Cause::PrimaryBehind => {
-                format!("the primary in {me} has restarted with a shorter log than the copy in {other}")
+                format!(
+                    "the primary in {me} has restarted, and may lack commits that the copy in {other} has"
+                )
             }
             Cause::WaitingForReplica => format!("they wait for a replica in {me} that does not stream"),
             Cause::Promoting => format!("the database in {me} is being promoted"),
@@ -95,7 +97,7 @@ impl Situation<'_> {
             }
             _ if !self.has_timeout => format!("a timeout of 0s disables the failover. {by_hand}"),
             None => {
-                format!("{} is unreachable, or its copy was replaced, so it cannot take over", self.other())
+                format!("{} or its copy is unavailable, so it cannot take over", self.other())
             }
             Some(_) => return None,
         })
