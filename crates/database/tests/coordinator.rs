@@ -146,6 +146,53 @@ fn a_standby_that_is_evicted_without_a_comparison_is_recorded_until_it_can_be_co
     }
 }
 
+/// Another local instance has become the primary, and the standby has not connected to it.
+fn after_a_local_failover() -> Leader {
+    let mut leader = Leader::new();
+    leader.answer(120, None);
+    (leader.seen.local_instance, leader.seen.log) = (1, Some(LogPosition::new(2, 120)));
+    assert_eq!(leader.run(1), None);
+    leader
+}
+
+#[test]
+fn after_a_local_failover_the_standby_stays_in_the_set_until_it_is_compared() {
+    type Change = fn(&mut Leader);
+    let changes: [Change; 3] = [
+        |leader| leader.view.peer = None,
+        |leader| (leader.seen.probe, leader.seen.log) = (Probe::Unreadable, None),
+        |leader| {
+            leader.view.peer.as_mut().unwrap().1 = DatabaseReport::new(3, 4, DatabaseRole::Unknown, false)
+        },
+    ];
+    for (index, change) in changes.into_iter().enumerate() {
+        let mut leader = after_a_local_failover();
+        change(&mut leader);
+        assert_eq!(leader.run(120), None, "change {index}");
+    }
+}
+
+#[test]
+fn waiting_for_a_comparison_is_not_downtime_of_the_primary() {
+    let mut leader = after_a_local_failover();
+    let peer = leader.view.peer.take();
+    assert_eq!(leader.run(120), None);
+    (leader.view.peer, leader.seen.probe, leader.seen.log) = (peer, Probe::Down, None);
+    assert_eq!((leader.run(5), leader.report().hands_over), (None, false));
+}
+
+#[test]
+fn a_leader_whose_object_was_deleted_hands_over_only_to_a_standby_in_the_set() {
+    for is_in_set in [true, false] {
+        let mut leader = Leader::new();
+        leader.view.in_sync.as_mut().unwrap().standby.take_if(|_| !is_in_set);
+        leader.seen = Observation::default();
+        leader.seen.probe = Probe::Missing;
+        assert_eq!((leader.run(14), leader.report().hands_over), (None, false));
+        assert_eq!((leader.run(4), leader.report().hands_over), (None, is_in_set));
+    }
+}
+
 #[test]
 fn a_halt_is_repeated_until_its_pod_deletion_has_succeeded() {
     let mut leader = Leader::new();

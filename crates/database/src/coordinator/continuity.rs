@@ -5,7 +5,7 @@ use std::time::Duration;
 use flagship_types::{DatabaseRole, DatabaseView, InSyncSet, Instant, LogPosition};
 
 use super::timer::Timer;
-use super::{Coordinator, peer_report, peer_role};
+use super::{Coordinator, has_standby, peer_report, peer_role};
 use crate::observation::Observation;
 use crate::planted::PlantedBug;
 
@@ -117,7 +117,7 @@ impl Coordinator {
     /// Whether commits stay stopped, although the standby is lost, because only it may have all of them.
     pub(super) fn needs_standby(&self, view: &DatabaseView) -> bool {
         let is_missing = view.peer.is_none() || self.is_standby_overdue(view);
-        view.in_sync.as_ref().is_some_and(|set| set.standby.is_some())
+        has_standby(view)
             && (self.continuity.is_behind() || (self.continuity.awaits_comparison() && is_missing))
     }
 

@@ -334,6 +334,14 @@ fn is_committed(view: &DatabaseView) -> bool {
     view.duty == DatabaseDuty::Lead { is_committed: true }
 }
 
+fn has_standby(view: &DatabaseView) -> bool {
+    view.in_sync.as_ref().is_some_and(|set| set.standby.is_some())
+}
+
+fn waits_for_standby(seen: &Observation) -> bool {
+    seen.settings.wait && seen.replication().is_none_or(|stream| stream.synchronous)
+}
+
 fn peer_report(view: &DatabaseView) -> Option<DatabaseReport> {
     view.peer.as_ref().map(|(_, report)| *report)
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use flagship_types::{DatabaseDuty, DatabaseView, InSyncSet, Instant};
+use flagship_types::{DatabaseDuty, DatabaseView, Instant};
 
 use super::timer::Timer;
-use super::{Coordinator, peer_report};
+use super::{Coordinator, has_standby, peer_report, waits_for_standby};
 use crate::observation::{Observation, Probe};
 use crate::planted::PlantedBug;
 
@@ -89,8 +89,7 @@ impl Coordinator {
 
     /// A standby in the set is a second witness: the probe may be blocked, and the operator is slow to notice a lost node.
     pub(super) fn is_down(view: &DatabaseView, seen: &Observation) -> bool {
-        let standby =
-            peer_report(view).filter(|_| view.in_sync.as_ref().is_some_and(|set| set.standby.is_some()));
+        let standby = peer_report(view).filter(|_| has_standby(view));
         let is_disconnected = standby.is_some_and(|report| report.disconnected_at.is_some());
         // An older daemon reports neither.
         let is_connected =
@@ -117,7 +116,7 @@ impl Coordinator {
             }
             _ => return self.outage = Outage::default(),
         };
-        let (cause, waited) = (self.cause(view, set, seen), self.commit_wait(seen));
+        let (cause, waited) = (self.cause(view, seen), self.commit_wait(seen));
         let state = &mut self.outage;
         state.working.track(cause.is_none(), now);
         if state.working.exceeds(RECOVERED_AFTER)
@@ -126,8 +125,12 @@ impl Coordinator {
             (state.downtime, state.instance) = (Duration::ZERO, None);
         }
         let lasted = state.stopped.map_or(waited, |stopped| stopped.lasted + step);
-        // In a crash loop, the standby may never connect before the next crash.
-        let counts = |cause: Cause| cause.is_local() || self.continuity.is_reconnecting();
+        let counts = |cause: Cause| match cause {
+            // The primary runs, and waits for a comparison or hands over at once.
+            Cause::PrimaryBehind => false,
+            // In a crash loop, the standby may never connect before the next crash.
+            cause => cause.is_local() || self.continuity.is_reconnecting(),
+        };
         if cause.is_some_and(counts) {
             state.downtime += state.stopped.map_or(waited, |_| step);
         }
@@ -145,8 +148,7 @@ impl Coordinator {
         self.outage.hands_over = is_due || (has_successor && self.is_unpromoted());
     }
 
-    fn cause(&self, view: &DatabaseView, set: &InSyncSet, seen: &Observation) -> Option<Cause> {
-        let has_standby = set.standby.is_some();
+    fn cause(&self, view: &DatabaseView, seen: &Observation) -> Option<Cause> {
         let waits = |backlog: Duration| backlog >= STOPPED_AFTER;
         let is_reconnecting = seen.takes_writes() && self.continuity.is_reconnecting();
         match seen.probe {
@@ -154,10 +156,12 @@ impl Coordinator {
                 Some(Cause::PrimaryBehind)
             }
             Probe::Missing => Some(Cause::PrimaryDown),
-            _ if Self::is_down(view, seen) => Some(match !has_standby && self.is_restart_expected(seen) {
-                true => Cause::Promoting,
-                false => Cause::PrimaryDown,
-            }),
+            _ if Self::is_down(view, seen) => {
+                Some(match !has_standby(view) && self.is_restart_expected(seen) {
+                    true => Cause::Promoting,
+                    false => Cause::PrimaryDown,
+                })
+            }
             Probe::Standby { .. } => Some(Cause::Promoting),
             _ if waits(self.replica_backlog.wait()) => Some(Cause::WaitingForReplica),
             _ if waits_for_standby(seen) && (waits(self.standby_backlog.wait()) || is_reconnecting) => {
@@ -166,8 +170,4 @@ impl Coordinator {
             _ => None,
         }
     }
-}
-
-fn waits_for_standby(seen: &Observation) -> bool {
-    seen.settings.wait && seen.replication().is_none_or(|stream| stream.synchronous)
 }

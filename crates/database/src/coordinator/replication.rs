@@ -7,7 +7,7 @@ use flagship_types::{DatabaseCopy, DatabaseRole, DatabaseView, Durability, InSyn
 use super::admission::{Admission, Verdict};
 use super::backlog::Backlog;
 use super::timer::Timer;
-use super::{Action, Coordinator, is_committed, propose};
+use super::{Action, Coordinator, has_standby, is_committed, propose, waits_for_standby};
 use crate::observation::{Observation, Probe, Settings};
 use crate::planted::PlantedBug;
 
@@ -75,14 +75,13 @@ impl Coordinator {
     }
 
     pub(super) fn track_hold_down(&mut self, view: &DatabaseView, seen: &Observation, now: Instant) {
-        let is_in_set = view.in_sync.as_ref().is_some_and(|set| set.standby.is_some());
         let is_slow = seen.replication().is_some_and(|stream| stream.synchronous)
             && self.continuity.has_stable_stream()
             && self.is_standby_overdue(view);
         let keeps_up = seen.replication().is_some() && self.standby_backlog.wait() < LAG_TIMEOUT;
         let state = &mut self.hold_down;
         state.keeping_up.track(keeps_up, now);
-        state.in_set.track(is_in_set, now);
+        state.in_set.track(has_standby(view), now);
         if state.in_set.exceeds(FORGET_AFTER) {
             state.last = Duration::ZERO;
         }
@@ -163,10 +162,10 @@ impl Coordinator {
         let is_replaced = view.peer.as_ref().is_some_and(|(peer, report)| {
             *peer == standby.member && report.id != 0 && !standby.is(peer, *report)
         });
-        let waits = seen.settings.wait && seen.replication().is_none_or(|stream| stream.synchronous);
         let is_unwanted = self.policy.durability == Durability::Asynchronous || view.has_standby_left;
         let is_useless = is_replaced || self.is_standby_lost(view, seen);
-        !waits || is_unwanted || (is_useless && !self.needs_standby(view))
+        let may_be_ahead = self.continuity.is_behind() || self.continuity.awaits_comparison();
+        !waits_for_standby(seen) || is_unwanted || (is_useless && !may_be_ahead)
     }
 
     /// The committed set has only this copy: lets commits continue, and adds the standby when it is back.
