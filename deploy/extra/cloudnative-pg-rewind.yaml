@@ -1,4 +1,4 @@
-# The additional permission for spec.database.autoRewind. Apply to the MultiCluster's namespace:
+# The additional permissions for spec.database.autoRewind. Apply to the MultiCluster's namespace:
 #   kubectl apply -n NAMESPACE -f cloudnative-pg-rewind.yaml
 #
 # With this Role, anyone who can edit a MultiCluster in the namespace can run commands in its pods, through a preset of their
@@ -14,6 +14,10 @@ rules:
   - apiGroups: [""]
     resources: [pods/exec]
     verbs: [get, create]
+  # With several instances: to have the operator recreate the others from the rewound one. `edit` has this too.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

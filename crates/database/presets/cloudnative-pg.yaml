@@ -66,17 +66,16 @@ synchronous:
   supported:
     check: {not: {path: /spec/instances, oneOf: [2]}}
     remedy: set spec.instances to 1, or to at least 3. With 2, commits hang while either is down
-  # The operator names a Ready replica in the list, and by default one that does not stream stays Ready.
+  # The operator names a Ready replica in the list, and by default one that does not stream stays Ready. This cannot be set
+  # permanently: without a primary no replica would be Ready, and the operator would promote none. It restarts no pod.
+  excludeReplicas: {field: /spec/probes/readiness/type, value: streaming}
   recommend:
   - check:
       any:
       - {path: /spec/instances, oneOf: [1]}
-      - all:
-        - {path: /spec/probes/readiness/type, oneOf: [streaming]}
-        - {path: /spec/probes/readiness/periodSeconds, oneOf: [1, 2, 3]}
+      - {path: /spec/probes/readiness/periodSeconds, oneOf: [1, 2, 3]}
     remedy: >-
-      set spec.probes.readiness to {type: streaming, maximumLag: 32Mi, periodSeconds: 3}, or commits hang while a local
-      replica does not stream
+      set spec.probes.readiness.periodSeconds to 3, or commits hang for up to 45 s when a local replica stops streaming
   layouts:
   - name: single
     when: {path: /spec/instances, oneOf: [1]}
@@ -148,6 +147,8 @@ rebuild:
 
 rewind:
   container: postgres
+  # They have the same extra records, and the operator would leave them Ready and never following. It copies these again.
+  replicas: {pods: /status/instanceNames, annotations: {alpha.cnpg.io/unrecoverable: "true"}}
   # What the primary no longer has can come from its archive.
   checkUnless:
     any:

@@ -63,6 +63,8 @@ pub struct Observation {
     pub local_instance: u64,
     /// Changes when the probed process restarts; 0 if unknown.
     pub session: u64,
+    /// The operator says that every instance runs.
+    pub healthy: bool,
     /// The operator says that no instance takes connections.
     pub unready: bool,
     /// The object says to keep the database stopped, whoever wrote that.

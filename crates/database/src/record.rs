@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The facts that decide whether a copy's data may be discarded. They outlive a restart of the daemon.
+/// The facts that must outlive a restart of the daemon. Most decide whether a copy's data may be discarded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -14,6 +14,8 @@ pub struct Record {
     pub uncompared: Option<(u64, u64)>,
     /// On a primary: see [`flagship_types::DatabaseReport::replaced`].
     pub replaced: u64,
+    /// On a primary: the operator is set to leave out local replicas that do not stream.
+    pub excludes_replicas: bool,
     /// On a former primary: its commits waited for the standby until the end, and it had lost none of its log.
     pub rewindable: bool,
     /// On a former primary: it is halted for an automatic rewind.

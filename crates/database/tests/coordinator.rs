@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flagship_database::internal::Cause;
-use flagship_database::{Action, Coordinator, Observation, Policy, Probe, Replication, Settings};
+use flagship_database::{Action, Coordinator, Observation, Policy, Probe, Record, Replication, Settings};
 use flagship_types::{
     DatabaseCopy, DatabaseDuty, DatabaseReport, DatabaseRole, DatabaseView, InSyncSet, Instant, LogPosition,
     MoveObstacle,
@@ -75,6 +75,14 @@ impl Leader {
         })
     }
 
+    /// Carries out the next action, which must be a patch.
+    fn stores_within(&mut self, seconds: u32) -> Record {
+        let Some(Action::Patch(settings)) = self.run(seconds) else { panic!("nothing was stored") };
+        (self.seen.record, self.seen.settings) =
+            (self.coordinator.record(&self.view, &self.seen, settings), settings);
+        self.seen.record
+    }
+
     fn report(&self) -> DatabaseReport {
         self.coordinator.report(&self.view, &self.seen)
     }
@@ -84,11 +92,64 @@ impl Leader {
 fn a_local_replica_that_delays_commits_does_not_cost_the_standby_its_place() {
     let mut leader = Leader::new();
     leader.seen.replica_flushed = Some(0);
-    assert_eq!(leader.run(40), None);
+    assert!(leader.stores_within(4).excludes_replicas);
+    assert_eq!(leader.run(36), None);
     assert_eq!(leader.coordinator.stopped().map(|stopped| stopped.cause), Some(Cause::WaitingForReplica));
     assert!(!leader.report().hands_over);
     assert_eq!(leader.run(8), None);
     assert!(leader.report().hands_over);
+}
+
+#[test]
+fn local_replicas_are_excluded_until_all_stream_or_the_primary_stops_answering() {
+    type Change = fn(&mut Observation);
+    let changes: [(Change, u32); 2] =
+        [(|seen| seen.healthy = true, 62), (|seen| (seen.probe, seen.log) = (Probe::Unknown, None), 7)];
+    for (change, seconds) in changes {
+        let mut leader = Leader::new();
+        leader.seen.replica_flushed = Some(0);
+        assert!(leader.stores_within(4).excludes_replicas);
+        // Commits now wait for the other replica.
+        leader.seen.replica_flushed = Some(100);
+        assert_eq!(leader.run(600), None);
+        change(&mut leader.seen);
+        assert_eq!(leader.run(seconds - 3), None);
+        assert!(!leader.stores_within(3).excludes_replicas);
+    }
+}
+
+#[test]
+fn a_silent_primary_without_a_ready_instance_is_down_even_without_a_standby() {
+    let mut leader = Leader::new();
+    (leader.view.in_sync.as_mut().unwrap().standby, leader.seen.settings.wait) = (None, false);
+    (leader.seen.probe, leader.seen.log, leader.seen.unready) = (Probe::Unknown, None, true);
+    leader.run(2);
+    assert_eq!(leader.coordinator.stopped().map(|stopped| stopped.cause), Some(Cause::PrimaryDown));
+}
+
+#[test]
+fn a_restart_is_no_rollback_because_the_standby_reports_an_outdated_timeline() {
+    let mut leader = Leader::new();
+    leader.seen.log = Some(LogPosition::new(2, 100));
+    assert_eq!(leader.run(10), None);
+    leader.answer(120, None);
+    (leader.seen.session, leader.seen.log) = (1, Some(LogPosition::new(2, 120)));
+    leader.view.peer.as_mut().unwrap().1.disconnected_at = Some(LogPosition::new(1, 100));
+    assert!(matches!(leader.run(30), Some(Action::Propose(_))) && !leader.report().behind);
+}
+
+#[test]
+fn a_copy_whose_rewind_may_have_begun_stays_halted_when_auto_rewind_is_off() {
+    let mut member = Leader::new();
+    member.coordinator = Coordinator::new("a".parse().unwrap());
+    let set = member.view.in_sync.as_mut().unwrap();
+    (set.primary, set.fork) = (set.standby.take().unwrap(), 50);
+    (member.view.duty, member.view.peer.as_mut().unwrap().1.role) =
+        (DatabaseDuty::Follow, DatabaseRole::Primary);
+    member.seen.settings = Settings { wait: true, halt: true, ..Settings::default() };
+    (member.seen.probe, member.seen.log) = (Probe::Stopped { primary: false }, None);
+    (member.seen.record.rewindable, member.seen.record.rewinding) = (true, true);
+    assert_eq!((member.run(300), member.report().role), (None, DatabaseRole::Unknown));
 }
 
 #[test]

@@ -98,8 +98,46 @@ fn three_instances_need_a_readiness_probe_that_only_an_adoption_requires() {
     assert!(
         seen.fit && seen.lacks_recommended && site().warnings(&three, None)[0].contains("probes.readiness")
     );
-    let probe = json!({"spec": {"probes": {"readiness": {"type": "streaming", "periodSeconds": 3}}}});
+    let probe = json!({"spec": {"probes": {"readiness": {"periodSeconds": 3}}}});
     assert!(!site().observe(&with(&three, &probe), None).lacks_recommended);
+}
+
+#[test]
+fn a_promotion_waits_for_a_local_replica_only_if_one_is_ready() {
+    let ready = |object: &Value, count| {
+        with(object, &json!({"spec": {"instances": 3}, "status": {"readyInstances": count}}))
+    };
+    let standby = set(&ready(&cluster(), 3), FOLLOWING);
+    for (count, number) in [(1, json!(null)), (2, json!(1))] {
+        let patch = site().role_patch(&ready(&standby, count), Settings { wait: false, ..LEADING }, None);
+        assert_eq!(patch["spec"]["postgresql"]["synchronous"]["number"], number);
+    }
+}
+
+#[test]
+fn the_streaming_probe_is_set_only_while_the_record_asks_for_it() {
+    let three = with(&cluster(), &json!({"spec": {"instances": 3}, "status": {"readyInstances": 3}}));
+    let probe = |object: &Value| object["spec"]["probes"]["readiness"]["type"].clone();
+    assert_eq!(probe(&set(&three, LEADING)), Value::Null);
+    let mut record = Record::default();
+    record.excludes_replicas = true;
+    let excluding = with(&three, &site().role_patch_with(&three, LEADING, None, record));
+    assert_eq!((probe(&excluding), site().observe(&excluding, None).outdated), (json!("streaming"), false));
+    assert_eq!(probe(&site().role_patch(&excluding, FOLLOWING, None)), Value::Null);
+    assert_eq!(probe(&site().without_role(excluding.clone())), Value::Null);
+
+    let fields = json!({"f:spec": {"f:probes": {"f:readiness": {"f:type": {}}}}});
+    let owned =
+        with(&excluding, &json!({"metadata": {"managedFields": [{"manager": "flux", "fieldsV1": fields}]}}));
+    assert!(site().warnings(&owned, None).concat().contains("remove spec.probes.readiness.type"));
+}
+
+#[test]
+fn a_rewind_has_only_the_other_instances_recreated() {
+    let three = with(&cluster(), &json!({"status": {"instanceNames": ["db-1", "db-2", "../db-3"]}}));
+    let mark = json!({"metadata": {"annotations": {"alpha.cnpg.io/unrecoverable": "true"}}});
+    assert_eq!(site().replica_patches(&three), [("db-2".to_owned(), mark)]);
+    assert_eq!(site().replica_patches(&with(&three, &json!({"status": {"currentPrimary": null}}))), []);
 }
 
 #[test]

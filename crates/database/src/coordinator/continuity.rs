@@ -165,9 +165,12 @@ impl Coordinator {
         let Some(restart) = state.restart else { return };
         state.was_in_sync |= set.standby.is_some();
         let Some(standby) = standby_end else { return };
+        // The timeline that a standby reports can be minutes old.
+        let has_same_timeline =
+            standby.timeline == restart.timeline || state.followed == Some(restart.timeline);
         if is_ahead(standby, restart) {
             state.is_behind = true;
-        } else if standby.timeline == restart.timeline || !state.was_in_sync {
+        } else if has_same_timeline || !state.was_in_sync {
             (state.restart, state.was_in_sync) = (None, false);
         } else {
             // Where the new timeline began is unknown. A standby that cannot follow it may be past that point.

@@ -4,6 +4,7 @@ mod admission;
 mod backlog;
 pub(crate) mod continuity;
 mod demotion;
+mod local_replicas;
 mod obstacle;
 pub(crate) mod outage;
 mod promotion;
@@ -21,6 +22,7 @@ use flagship_types::{
 use self::admission::Admission;
 use self::backlog::Backlog;
 use self::continuity::Continuity;
+use self::local_replicas::LocalReplicas;
 use self::outage::Outage;
 use self::promotion::{Replaced, Settling};
 use self::replication::HoldDown;
@@ -97,6 +99,7 @@ pub struct Coordinator {
     replica_backlog: Backlog,
     replay_backlog: Backlog,
     hold_down: HoldDown,
+    local_replicas: LocalReplicas,
     continuity: Continuity,
     outage: Outage,
     replaced: Replaced,
@@ -136,6 +139,7 @@ impl Coordinator {
             replica_backlog: Backlog::default(),
             replay_backlog: Backlog::default(),
             hold_down: HoldDown::default(),
+            local_replicas: LocalReplicas::default(),
             continuity: Continuity::default(),
             outage: Outage::default(),
             replaced: Replaced::default(),
@@ -163,6 +167,7 @@ impl Coordinator {
         self.policy = policy;
         self.writes_at_release.take_if(|_| !policy.release);
         self.track_replication(view, seen, now);
+        self.track_local_replicas(seen, now);
         self.track_continuity(view, seen, now);
         self.track_hold_down(view, seen, now);
         self.track_promotion(view, seen, now);
@@ -212,6 +217,7 @@ impl Coordinator {
                 behind,
                 uncompared,
                 replaced: self.replaced.id(view, seen),
+                excludes_replicas: !settings.halt && self.excludes_replicas(seen),
                 ..Record::default()
             };
         }

@@ -99,7 +99,7 @@ impl Coordinator {
             // The operator also says so if only a local replica is down.
             Probe::Down => seen.unready || !is_connected,
             Probe::Primary(None) => seen.unready,
-            Probe::Unknown => is_disconnected,
+            Probe::Unknown => is_disconnected || seen.unready,
             _ => false,
         }
     }

@@ -27,6 +27,8 @@ pub(super) struct Rewind {
     has_failed: bool,
     /// The data may be partly rewritten.
     is_incomplete: bool,
+    /// This process has read the object before.
+    has_observed: bool,
     since_failure: Timer,
 }
 
@@ -60,6 +62,9 @@ impl Coordinator {
         if seen.is_read() && !seen.record.rewindable && !state.is_running() {
             *state = Rewind::default();
         }
+        // An earlier process may have begun the command.
+        state.is_incomplete |= seen.record.rewinding && !state.has_observed;
+        state.has_observed |= seen.is_read();
         state.since_failure.track(state.has_failed, now);
         state.has_failed &= !state.since_failure.fires(RETRY);
     }
@@ -83,10 +88,12 @@ impl Coordinator {
                 .is_some_and(|report| report.role == DatabaseRole::Primary && report.replaced == seen.id)
     }
 
-    /// Whether a follower's halt is that of a rewind. If the primary is lost meanwhile, the copy stays halted.
+    /// Whether a follower's halt is that of a rewind. The copy stays halted if the primary is lost meanwhile, or if its data may
+    /// be partly rewritten.
     pub(super) fn is_halted_for_rewind(&self, view: &DatabaseView, seen: &Observation) -> bool {
         let is_called_off = !self.may_rewind(view, seen)
-            && (self.policy.release || peer_role(view) == Some(DatabaseRole::Primary))
+            && (self.policy.release
+                || (peer_role(view) == Some(DatabaseRole::Primary) && !self.rewind.is_incomplete))
             && !self.rewind.is_running();
         seen.record.rewinding && !self.rewind.is_done() && !is_called_off
     }

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::check::combine;
 use super::marker::{CONFIRMED_ANNOTATION, FOUNDING_ANNOTATION, Marker, ROLE_ANNOTATION, annotation, hash};
-use super::schema::Layout;
+use super::schema::{FieldValue, Layout, is_name};
 use super::{Site, selector};
 use crate::observation::Settings;
 use crate::record::Record;
@@ -40,7 +40,7 @@ impl Site {
             },
             record: (record != Record::default()).then(|| (hash(&object["metadata"]["uid"]), record)),
         };
-        let mut patch = self.fields(object, settings);
+        let mut patch = self.fields(object, settings, record);
         if let Some(paths) = paths.filter(|_| settings.token)
             && let Some(token) = token.or(paths.to.text(object))
         {
@@ -53,6 +53,18 @@ impl Site {
     /// The fields that stop the database, for a repair under another field manager.
     pub fn halt_fields(&self) -> &Value {
         &self.schema.role.halt
+    }
+
+    /// The names of the copy's other pods, each with the merge patch that it needs after a rewind.
+    pub fn replica_patches(&self, object: &Value) -> Vec<(String, Value)> {
+        let Some(replicas) = self.rewind().and_then(|rewind| rewind.replicas.as_ref()) else {
+            return Vec::new();
+        };
+        let names = replicas.pods.get(object).as_array().into_iter().flatten().filter_map(Value::as_str);
+        names
+            .filter(|name| is_name(name) && self.probed_pod(object).is_some_and(|rewound| rewound != *name))
+            .map(|name| (name.to_owned(), json!({"metadata": {"annotations": replicas.annotations}})))
+            .collect()
     }
 
     /// The merge patch that has the operator create a new database; `None` if the object has it.
@@ -87,12 +99,14 @@ impl Site {
     /// The object as a follower, without the synchronous settings and the token, which a rebuild's field manager must not own.
     pub fn without_role(&self, mut object: Value) -> Value {
         let schema = &self.schema;
+        let exclusion = self.exclusion().filter(|_| Marker::of(&object).record(&object).excludes_replicas);
         combine(&mut object, schema.role.follow.clone());
         let owned = self
             .waiting()
             .map(|one| &one.field)
             .into_iter()
-            .chain(schema.token.as_ref().map(|token| &token.to));
+            .chain(schema.token.as_ref().map(|token| &token.to))
+            .chain(exclusion.map(|exclusion| &exclusion.field));
         let mut unwanted = json!({"metadata": {"annotations": {ROLE_ANNOTATION: null, FOUNDING_ANNOTATION: null, CONFIRMED_ANNOTATION: null}}});
         owned.for_each(|path| combine(&mut unwanted, path.wrap(Value::Null)));
         combine(&mut unwanted, schema.role.halt.clone());
@@ -100,7 +114,7 @@ impl Site {
         object
     }
 
-    pub(super) fn fields(&self, object: &Value, settings: Settings) -> Value {
+    pub(super) fn fields(&self, object: &Value, settings: Settings, record: Record) -> Value {
         let role = &self.schema.role;
         let mut fields = if settings.primary { role.lead.clone() } else { role.follow.clone() };
         if settings.halt {
@@ -112,13 +126,20 @@ impl Site {
         if let (Some(synchronous), Some(value)) = (&self.schema.synchronous, value) {
             combine(&mut fields, synchronous.field.wrap(value.clone()));
         }
+        if let Some(exclusion) = self.exclusion().filter(|_| record.excludes_replicas) {
+            combine(&mut fields, exclusion.field.wrap(exclusion.value.clone()));
+        }
         fields
+    }
+
+    pub(super) fn exclusion(&self) -> Option<&FieldValue> {
+        self.waiting()?.exclude_replicas.as_ref()
     }
 
     /// Without a matching layout, the first still makes commits wait for the other member.
     fn layout(&self, object: &Value, settings: Settings) -> Option<&Layout> {
         let synchronous = if settings.wait { self.schema.synchronous.as_ref() } else { self.waiting() }?;
-        self.matching_layout(object).or(synchronous.layouts.first())
+        self.matching_layout(object, settings).or(synchronous.layouts.first())
     }
 
     pub(super) fn layout_name(&self, object: &Value, settings: Settings) -> Option<String> {

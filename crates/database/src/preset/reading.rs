@@ -44,6 +44,9 @@ impl Site {
     pub fn warnings(&self, object: &Value, answer: Option<&Value>) -> Vec<String> {
         let mut all = self.recommended(object);
         all.extend(answer.into_iter().flat_map(|answer| self.unmet(&self.schema.probe.recommend, answer)));
+        let has_replicas = self.replica_flushed(object, &Value::Null).is_some();
+        let exclusion = self.exclusion().filter(|_| has_replicas);
+        all.extend(exclusion.and_then(|exclusion| other_owner(object, &exclusion.field, &[])));
         if self.schema.status.archive_failing.as_ref().is_some_and(|check| check.holds(object)) {
             all.push(
                 "its WAL archive is failing, so the log will fill the volume: see the object's conditions"
@@ -135,7 +138,7 @@ impl Site {
             outdated: marker.writes == 0
                 || marker.halt != settings.halt
                 || marker.layout != self.layout_name(object, settings)
-                || !is_applied(object, &self.fields(object, settings)),
+                || !is_applied(object, &self.fields(object, settings, marker.record(object))),
             token: token.filter(|token| token.len() <= InSyncSet::MAX_TOKEN_BYTES).map(Into::into),
             changing: schema.role.changing.as_ref().is_some_and(|check| check.holds(object)),
             founding,
@@ -151,6 +154,7 @@ impl Site {
                 None => Probe::Down,
             },
             local_instance: self.current_instance(object),
+            healthy: schema.status.running.holds(object),
             unready: holds(schema.status.unready.as_ref(), object),
             fenced: is_applied(object, &schema.role.halt),
             archive_failing: holds(schema.status.archive_failing.as_ref(), object),
@@ -247,8 +251,10 @@ impl Site {
         self.schema.synchronous.as_ref().filter(|_| self.durability != Durability::Asynchronous)
     }
 
-    pub(super) fn matching_layout(&self, object: &Value) -> Option<&Layout> {
-        let current = Marker::of(object).layout;
+    pub(super) fn matching_layout(&self, object: &Value, settings: Settings) -> Option<&Layout> {
+        // A standby may have lost its local replicas unnoticed, and its first commits must not wait for one.
+        let is_promotion = settings.primary && !self.schema.role.primary.holds(object);
+        let current = Marker::of(object).layout.filter(|_| !is_promotion);
         self.schema.synchronous.as_ref()?.layouts.iter().find(|layout| {
             let may_enter = layout.enter_when.as_ref().is_none_or(|check| check.holds(object));
             layout.when.holds(object) && (may_enter || current.as_ref() == Some(&layout.name))

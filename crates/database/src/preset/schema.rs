@@ -55,6 +55,15 @@ pub struct Rewind {
     check: Option<Vec<String>>,
     /// The objects for which that is not needed.
     check_unless: Option<Check>,
+    pub(super) replicas: Option<Replicas>,
+}
+
+/// How to have the copy's other instances recreated from the one that was rewound.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Replicas {
+    pub pods: Pointer,
+    pub annotations: Labels,
 }
 
 impl Rewind {
@@ -112,7 +121,7 @@ pub(super) struct Status {
 }
 
 #[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Synchronous {
     pub field: Pointer,
     #[serde(default)]
@@ -120,7 +129,15 @@ pub(super) struct Synchronous {
     pub supported: Option<Requirement>,
     #[serde(default)]
     pub recommend: Vec<Requirement>,
+    pub exclude_replicas: Option<FieldValue>,
     pub layouts: Vec<Layout>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FieldValue {
+    pub field: Pointer,
+    pub value: Value,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -196,6 +213,7 @@ impl Schema {
         };
         let mut written = (self.token.iter().map(|token| &token.to))
             .chain(self.synchronous.iter().map(|synchronous| &synchronous.field))
+            .chain(self.synchronous.iter().flat_map(|one| &one.exclude_replicas).map(|one| &one.field))
             .chain(self.found.iter().flat_map(|found| [&found.replace, &found.with]));
         let rules = [
             (
@@ -223,7 +241,7 @@ impl Schema {
             ),
             (
                 written.all(|path| matches!(&path.keys()[..], [first, _, ..] if first == "spec")),
-                "token.to, synchronous.field, found.replace and found.with must be below /spec",
+                "token.to, synchronous.field, excludeReplicas.field, found.replace and found.with must be below /spec",
             ),
             (
                 self.token.is_some() || self.synchronous.is_some(),

@@ -3,14 +3,19 @@
 use std::process::Stdio;
 
 use flagship_database::Rewind;
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
 use serde_json::Value;
 use tokio::process::Command;
 
 use super::Repair;
 use crate::cluster::{IN_CLUSTER, contexts};
+use crate::database::Database;
 use crate::exit::Stop;
 use crate::hints::as_text;
 use crate::style::printable;
+use crate::writer::request;
 
 /// Lines of a failed command's output that are shown.
 const LAST_LINES: usize = 20;
@@ -21,6 +26,7 @@ impl Repair<'_> {
             Stop::failure(format!("a rewind needs kubectl, which did not run ({error}): install it in $PATH"))
         })?;
         self.check_log(object).await?;
+        self.mark_replicas(object, true).await?;
         let object = self.halt(object).await?;
         self.scene.say(&format!("Rewinding {}", self.copy))?;
         // No timeout: ending kubectl would not end the command in the pod.
@@ -28,7 +34,25 @@ impl Repair<'_> {
             let advice = self.rebuild_instead("the command failed, and the copy stays halted");
             return Err(Stop::failure(format!("{advice}\n{error}")));
         }
+        self.mark_replicas(&object, false).await.map_err(|stop| {
+            Stop::new(stop.exit, format!("{stop}\nThe copy stays halted: run this command again"))
+        })?;
         self.lift(&object).await
+    }
+
+    /// The copy's other instances have diverged too, so the operator must recreate them from the rewound one.
+    async fn mark_replicas(&self, object: &Value, dry_run: bool) -> Result<(), Stop> {
+        let Database { cluster, site, name } = &self.copy;
+        let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &name.namespace);
+        let params = PatchParams { dry_run, ..PatchParams::default() };
+        for (pod, patch) in site.replica_patches(object) {
+            let patch = Patch::Merge(patch);
+            let mark = || pods.patch_metadata(&pod, &params, &patch);
+            if request(cluster, &format!("patch pod {pod}"), &[404], mark).await?.is_some() && !dry_run {
+                self.scene.say(&format!("The operator recreates {pod} from the rewound instance"))?;
+            }
+        }
+        Ok(())
     }
 
     /// A rewound copy starts only if the primary still has the log from where the two diverged.

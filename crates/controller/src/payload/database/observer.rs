@@ -93,7 +93,7 @@ impl Observer {
                 };
                 self.problems.push(format!("cannot read {title}: {error}{remedy}"));
                 let mut last = self.object.as_ref().map_or(nothing, |object| site.observe(object, None));
-                last.probe = Probe::Unknown;
+                (last.probe, last.unready) = (Probe::Unknown, false);
                 return last;
             }
         };

@@ -6,7 +6,8 @@ use flagship_database::{Action, Rewind};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
-use kube::api::AttachParams;
+use kube::api::{AttachParams, Patch, PatchParams};
+use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -42,13 +43,22 @@ impl Rewinder {
         let pods = Api::namespaced(writer.api.client.clone(), &writer.api.namespace);
         let (member, limit) =
             (site.names().member.clone(), if is_check { CHECK_TIMEOUT } else { REWIND_TIMEOUT });
+        let replicas = site.replica_patches(writer.object);
         self.action = Some(action.clone());
         self.running.spawn(async move {
             let failed = |error| format!("the automatic rewind failed, and is retried: {error}");
-            let Some((pod, container, command)) = target.map_err(failed)? else { return Ok(()) };
-            let run = timeout(limit, exec(&pods, &pod, &container, command)).await;
+            let run = async {
+                let outcome = match target? {
+                    Some((pod, container, command)) => exec(&pods, &pod, &container, command).await?,
+                    None => (0, String::new()),
+                };
+                if outcome.0 == 0 {
+                    mark_replicas(&pods, replicas, is_check).await?;
+                }
+                Ok(outcome)
+            };
             let rebuild = format!("flagship database rebuild {member}");
-            match run.unwrap_or_else(|_| Err("timed out".into())).map_err(failed)? {
+            match timeout(limit, run).await.unwrap_or_else(|_| Err("timed out".into())).map_err(failed)? {
                 (0, _) => Ok(()),
                 (Rewind::LOG_GONE, output) if is_check => {
                     Err(format!("this copy cannot be rewound: {output}. Copy the data again: {rebuild}"))
@@ -65,6 +75,17 @@ impl Rewinder {
         self.error = self.running.try_join_next()?.unwrap_or_else(|error| Err(error.to_string())).err();
         Some((self.action.take()?, self.error.is_none()))
     }
+}
+
+async fn mark_replicas(pods: &Api<Pod>, patches: Vec<(String, Value)>, dry_run: bool) -> Result<(), String> {
+    let params = PatchParams { dry_run, ..PatchParams::default() };
+    for (pod, patch) in patches {
+        match pods.patch_metadata(&pod, &params, &Patch::Merge(patch)).await {
+            Err(kube::Error::Api(error)) if error.code == 404 => {}
+            result => drop(result.map_err(|error| format!("{error}. It needs permission to patch pods"))?),
+        }
+    }
+    Ok(())
 }
 
 /// The exit code, and the end of the error output.

@@ -262,8 +262,15 @@ impl<'a> Task<'a> {
     ) -> (Vec<String>, Vec<String>) {
         let may_rewind = self.coordinator.may_rewind(view, seen);
         self.rewinder.error.take_if(|_| !may_rewind);
-        let problems =
+        let mut problems =
             [&self.observer.problems, self.error.as_slice(), self.rewinder.error.as_slice()].concat();
+        if seen.record.rewinding && !may_rewind {
+            problems.push(format!(
+                "an automatic rewind has not finished, so this copy stays halted. It continues with autoRewind and a running \
+                 primary. Or copy the data again: flagship database rebuild {}",
+                self.steps.member()
+            ));
+        }
         let mut warnings = self.observer.warnings.clone();
         let low =
             Coordinator::low_limits(view, seen).into_iter().filter(|_| report.role == DatabaseRole::Standby);

@@ -48,7 +48,7 @@ pub(super) fn manifest(site: &Site, kind: &str) -> Result<Value> {
 pub(super) struct Wanted {
     pub(super) instances: u64,
     pub(super) max_connections: u64,
-    pub(super) has_streaming_probe: bool,
+    pub(super) has_short_probe_period: bool,
     pub(super) has_broken_archive: bool,
 }
 
@@ -59,7 +59,7 @@ impl Wanted {
         Self {
             instances: if spec["instances"] == 3 { 3 } else { 1 },
             max_connections: max_connections.and_then(|text| text.parse().ok()).unwrap_or(MAX_CONNECTIONS),
-            has_streaming_probe: spec["probes"]["readiness"]["type"] == "streaming",
+            has_short_probe_period: spec["probes"]["readiness"]["periodSeconds"] == 3,
             has_broken_archive: false,
         }
     }
@@ -70,9 +70,8 @@ impl Wanted {
         if self.max_connections != MAX_CONNECTIONS {
             spec["postgresql"]["parameters"]["max_connections"] = json!(self.max_connections.to_string());
         }
-        if self.has_streaming_probe {
-            spec["probes"]["readiness"] =
-                json!({"type": "streaming", "maximumLag": "32Mi", "periodSeconds": 3});
+        if self.has_short_probe_period {
+            spec["probes"]["readiness"] = json!({"periodSeconds": 3});
         }
         if self.has_broken_archive {
             let key = json!({"name": "db-password", "key": "username"});

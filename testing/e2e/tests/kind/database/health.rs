@@ -33,7 +33,8 @@ pub(super) async fn settle(fleet: &Fleet) -> Result<Start<'_>> {
 
 /// Like [`settle`], but rewinds a copy that has diverged. Returns which way it went.
 pub(super) async fn recover(fleet: &Fleet) -> Result<&'static str> {
-    recover_within(fleet, LIMIT).await
+    let has_replicas = fleet.members[0].applier.wanted().instances > 1;
+    recover_within(fleet, if has_replicas { SLOW } else { LIMIT }).await
 }
 
 pub(super) async fn recover_within(fleet: &Fleet, limit: Duration) -> Result<&'static str> {
@@ -44,7 +45,7 @@ pub(super) async fn recover_within(fleet: &Fleet, limit: Duration) -> Result<&'s
     let Some(name) = found.await? else { return Ok(FOLLOWED) };
     let timeout = format!("--timeout={}s", limit.as_secs());
     fleet.flagship(&["database", "rewind", name, "--yes", &timeout]).await?;
-    settle(fleet).await.map(|_| "rewound")
+    within(limit, async || check(fleet).await).await.map(|_| "rewound")
 }
 
 /// The member whose copy has diverged from a healthy primary.

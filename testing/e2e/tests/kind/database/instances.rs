@@ -27,15 +27,31 @@ pub(super) async fn local_failovers(fleet: &Fleet) -> Result<String> {
     ))
 }
 
-/// The streaming readiness probe makes the standby's pod unready while the primary is gone.
+/// The old primary's local replicas diverge with it, and must follow again after its rewind.
 pub(super) async fn cut(fleet: &Fleet) -> Result<String> {
     scale_to_three(fleet).await?;
-    let has_probes = fleet.members.iter().all(|member| member.applier.wanted().has_streaming_probe);
-    ensure!(has_probes, "a daemon did not ask for {PROBE}");
-    failures::failover(fleet, Fault::Cut).await
+    let old = settle(fleet).await?.primary;
+    let failed_over = failures::failover(fleet, Fault::Cut).await?;
+    eventually(async || {
+        let count = old.sql("select count(*) from pg_stat_replication where state = 'streaming'").await?;
+        ensure!(count == "2", "{count} local replicas stream");
+        Ok(())
+    })
+    .await?;
+    Ok(format!("{failed_over}. Switchover back: {}", moves::switchover(fleet).await?))
 }
 
-/// Adds the readiness probe only when the daemon asks for it, as a user would.
+/// Waits until the daemon has set the streaming readiness probe, or removed it.
+pub(super) async fn await_streaming_probe(member: &Member, is_set: bool) -> Result<()> {
+    eventually(async || {
+        let probe = &member.cluster().await?["spec"]["probes"]["readiness"];
+        ensure!((probe["type"] == "streaming") == is_set, "the readiness probe is {probe}");
+        Ok(())
+    })
+    .await
+}
+
+/// Shortens the readiness probe's period only when the daemon asks for it, as a user would.
 pub(super) async fn scale_to_three(fleet: &Fleet) -> Result<()> {
     for member in &fleet.members {
         member.applier.wanted.send_modify(|wanted| wanted.instances = 3);
@@ -45,7 +61,7 @@ pub(super) async fn scale_to_three(fleet: &Fleet) -> Result<()> {
         for member in &fleet.members {
             let database = &member.status().await?["database"];
             if ["problems", "warnings"].iter().any(|list| database[list].to_string().contains(PROBE)) {
-                member.applier.wanted.send_modify(|wanted| wanted.has_streaming_probe = true);
+                member.applier.wanted.send_modify(|wanted| wanted.has_short_probe_period = true);
                 is_asked = true;
             }
         }

@@ -34,8 +34,10 @@ pub(super) async fn replica_blocked(fleet: &Fleet, results: &mut Results) -> Res
         .on_node(&format!("{rule} -s {from} -d {to} --dport 5432; {rule} -s {to} -d {from} --sport 5432"))
         .await?;
     let resumed = resumption(fleet, start).await?;
+    instances::await_streaming_probe(primary, true).await?;
     sleep(MARGIN).await;
     let finished = finish(fleet, start, 0, results).await?;
+    instances::await_streaming_probe(primary, false).await?;
     Ok(format!("{name} blocked; commits resumed after {resumed:.1} s; {finished}"))
 }
 
