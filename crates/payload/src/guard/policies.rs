@@ -24,7 +24,7 @@ impl PodPolicies {
             let is_global = !object.namespaced || daemon_namespace == Some(object.id.namespace.as_str());
             // Traffic to the daemon can also be denied at its end.
             let denies = is_network_policy(object) && (is_global || may_deny_egress(object));
-            if denies || mutates_pods(object) {
+            if denies || mutates_pods(object) || generates_network_policy(object) {
                 if is_global { &mut found.global } else { &mut found.local }.push(object.clone());
             }
         }
@@ -59,6 +59,21 @@ fn may_deny_egress(policy: &PlannedObject) -> bool {
             || spec["enableDefaultDeny"]["egress"] == true
     };
     names_egress(&manifest["spec"]) || items(&manifest["specs"]).any(names_egress)
+}
+
+/// Kyverno creates objects from rules.
+fn generates_network_policy(object: &PlannedObject) -> bool {
+    let spec = &object.manifest()["spec"];
+    match (object.id.group.as_str(), object.id.kind.as_str()) {
+        ("kyverno.io", "Policy" | "ClusterPolicy") => {
+            items(&spec["rules"]).any(|rule| rule["generate"].to_string().contains("NetworkPolicy"))
+        }
+        // The objects are described in CEL, which may name a resource instead of a kind.
+        ("policies.kyverno.io", "GeneratingPolicy" | "NamespacedGeneratingPolicy") => {
+            spec.to_string().to_lowercase().contains("networkpolic")
+        }
+        _ => false,
+    }
 }
 
 fn mutates_pods(object: &PlannedObject) -> bool {

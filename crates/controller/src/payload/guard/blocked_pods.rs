@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use super::state::GuardReport;
+use super::state::{GuardReport, Retrial};
 use crate::api::happenings::Happening;
 use crate::payload::progress::Target;
 use crate::payload::step::Steps;
@@ -28,8 +28,8 @@ type Histories = BTreeMap<String, History>;
 
 struct History {
     since: Instant,
-    /// The pod's restarts when a trial pod passed on its node.
-    restarts_at_pass: Option<u64>,
+    /// The pod's restarts when a trial pod passed on its node, or found no capacity.
+    restarts_at_trial: Option<u64>,
 }
 
 struct Blocked<'a> {
@@ -125,23 +125,27 @@ fn judge(report: &mut GuardReport, histories: &mut Histories, blocked: &[Blocked
     for Blocked { pod, trial, .. } in blocked {
         let (hash, node) = (&trial.hash, pod.pod.node.clone().unwrap_or_default());
         let suspect = (hash.clone(), node);
-        let has_passed = earlier.get(&suspect) == Some(&true);
-        report.suspects.insert(suspect, has_passed);
+        let retrial = earlier.get(&suspect).copied().unwrap_or_default();
+        report.suspects.insert(suspect, retrial);
+        let is_left_to_pod = retrial != Retrial::Unproven;
         let history = histories
             .entry(pod.pod.uid.clone())
-            .or_insert_with(|| History { since: Instant::now(), restarts_at_pass: None });
-        history.restarts_at_pass = has_passed.then(|| history.restarts_at_pass.unwrap_or(pod.restarts));
+            .or_insert_with(|| History { since: Instant::now(), restarts_at_trial: None });
+        history.restarts_at_trial = is_left_to_pod.then(|| history.restarts_at_trial.unwrap_or(pod.restarts));
         if history.since.elapsed() < PATIENCE {
             continue;
         }
-        // A whole attempt has begun and failed since the pass, so the pod does not just wait in the kubelet's back-off.
+        // A whole attempt has begun and failed since the trial, so the pod does not just wait in the kubelet's back-off.
         let has_failed_again =
-            history.restarts_at_pass.is_some_and(|then| pod.restarts >= then.saturating_add(2));
-        if has_failed_again && pod.config.address == config.address {
+            history.restarts_at_trial.is_some_and(|then| pod.restarts >= then.saturating_add(2));
+        let lacks_image =
+            retrial == Retrial::NoCapacity && pod.lacks_image && pod.config.image == config.image;
+        if (has_failed_again || lacks_image) && pod.config.address == config.address {
             let message = format!(
-                "the guard's trial for {} passes, but {} did not run with the guard ({}): check its network and \
+                "the guard's trial for {} {}, but {} did not run with the guard ({}): check its node, and its network and \
                  admission policies, then turn the guard off and on again",
                 trial.subject(),
+                if retrial == Retrial::Passed { "passes" } else { "has passed on nodes with capacity" },
                 pod.pod.id(),
                 pod.why
             );
@@ -149,7 +153,7 @@ fn judge(report: &mut GuardReport, histories: &mut Histories, blocked: &[Blocked
             report.failed.insert(hash.clone(), message);
             report.disproved.insert(hash.clone());
         }
-        let must_go = match has_passed {
+        let must_go = match is_left_to_pod {
             // The image of an older daemon may have left the registry. The workload then gets the current one.
             true => report.disproved.contains(hash) || (pod.lacks_image && pod.config.image != config.image),
             false => report.failed.contains_key(hash) && !report.status.verified.contains(hash),

@@ -40,6 +40,17 @@ impl Gap {
     }
 }
 
+/// The trial on the node of a blocked pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Retrial {
+    /// It has failed, or not run yet.
+    #[default]
+    Unproven,
+    Passed,
+    /// The node or the quota is full, so only the real pod can tell.
+    NoCapacity,
+}
+
 /// Exists while the guard is wanted, and afterwards until no pod needs permits.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct GuardReport {
@@ -48,8 +59,8 @@ pub(crate) struct GuardReport {
     pub config: Option<Result<GuardConfig, String>>,
     /// The messages of failed trials, by hash.
     pub failed: BTreeMap<String, String>,
-    /// A trial's hash and a node on which its real pod is blocked, and whether a trial pod has passed there since.
-    pub suspects: BTreeMap<(String, String), bool>,
+    /// A trial's hash and a node on which its real pod is blocked, and what a trial pod has shown there since.
+    pub suspects: BTreeMap<(String, String), Retrial>,
     /// The trials whose workloads do not keep their guard, because it blocks their pods.
     pub blocking: BTreeSet<String>,
     /// The trials that pass although their real pods are blocked. They are not repeated.

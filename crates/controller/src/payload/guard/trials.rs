@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use super::coverage::{Coverage, Sweep};
-use super::state::GuardReport;
+use super::state::{GuardReport, Retrial};
 use crate::api::happenings::Happening;
 use crate::payload::progress::Target;
 use crate::payload::step::Steps;
@@ -204,7 +204,7 @@ impl Trials {
                 continue;
             }
             let suspect = (run.trial.hash.clone(), node.map(|node| node.name.clone()).unwrap_or_default());
-            let result = judge_suspect(steps, &suspect, result);
+            steps.report_guard(|report| note_retrial(report, &suspect, &result));
             self.coverage.record(&mut run.sweep, node, result);
         }
     }
@@ -251,23 +251,14 @@ impl Trials {
     }
 }
 
-/// Notes a pass on the node of a blocked pod. If that pod leaves no capacity for a trial pod, it is evidence enough.
-fn judge_suspect(
-    steps: &Steps,
-    suspect: &(String, String),
-    result: Result<(), TrialError>,
-) -> Result<(), TrialError> {
-    let mut is_suspect = false;
-    steps.report_guard(|report| {
-        if let Some(has_passed) = report.suspects.get_mut(suspect) {
-            (is_suspect, *has_passed) = (true, result.is_ok());
-        }
-    });
-    match result {
-        Err(TrialError::NodeFull | TrialError::QuotaFull(_)) if is_suspect => Err(TrialError::Failed(
-            "a guarded pod cannot start, and there is no capacity for a trial pod".into(),
-        )),
-        result => result,
+/// Notes the result on the node of a blocked pod.
+fn note_retrial(report: &mut GuardReport, suspect: &(String, String), result: &Result<(), TrialError>) {
+    if let Some(retrial) = report.suspects.get_mut(suspect) {
+        *retrial = match result {
+            Ok(()) => Retrial::Passed,
+            Err(TrialError::NodeFull | TrialError::QuotaFull(_)) => Retrial::NoCapacity,
+            Err(_) => Retrial::Unproven,
+        };
     }
 }
 
@@ -281,7 +272,7 @@ fn record_failure(report: &mut GuardReport, trial: &GuardTrial, error: &TrialErr
     let message = format!("the guard's trial for {} did not pass: {error}", trial.subject());
     // One failure may be a glitch, so an earlier pass stands until the second. A blocked pod counts as the first.
     let is_suspected =
-        report.suspects.iter().any(|((hash, _), has_passed)| *hash == trial.hash && !has_passed);
+        report.suspects.iter().any(|((hash, _), retrial)| *hash == trial.hash && *retrial != Retrial::Passed);
     if report.failed.insert(trial.hash.clone(), message).is_some() || is_suspected {
         report.status.verified.retain(|verified| *verified != trial.hash);
     }
@@ -306,6 +297,28 @@ mod tests {
     use flagship_payload::GuardConfig;
 
     use super::*;
+
+    #[test]
+    fn a_blocked_pod_on_a_full_node_does_not_fail_the_trial() {
+        let config =
+            GuardConfig { image: "flagship:1".into(), address: "10.96.0.9:9991".into(), key: "ab".into() };
+        let trial = GuardTrial::of_operators("shop", &config);
+        let suspect = (trial.hash.clone(), "worker".to_owned());
+        for (error, retrial, stays_verified) in [
+            (TrialError::NodeFull, Retrial::NoCapacity, true),
+            (TrialError::Failed("no answer".into()), Retrial::Unproven, false),
+        ] {
+            let mut report = GuardReport::default();
+            report.status.verified.push(trial.hash.clone());
+            report.suspects.insert(suspect.clone(), Retrial::default());
+            record_failure(&mut report, &trial, &error);
+            note_retrial(&mut report, &suspect, &Err(error));
+            assert_eq!(
+                (report.suspects[&suspect], !report.status.verified.is_empty()),
+                (retrial, stays_verified)
+            );
+        }
+    }
 
     #[test]
     fn a_full_or_slow_node_does_not_count_against_an_earlier_pass() {
