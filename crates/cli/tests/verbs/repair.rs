@@ -15,6 +15,7 @@ use crate::support::{Api, Fleet};
 const REWIND: &str = "database rewind sheffield --yes --timeout 0s";
 const REBUILD: &str = "database rebuild sheffield --yes --timeout 0s";
 const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
+const SECRETS: &str = "/api/v1/namespaces/default/secrets";
 
 fn steps(fleet: &Fleet) -> Vec<String> {
     assert_eq!(fleet.newyork.lock().unwrap().patches, []);
@@ -178,6 +179,50 @@ async fn a_copy_that_may_be_the_only_complete_one_needs_the_override() {
         ahead(&mut fleet.newyork.lock().unwrap(), &mut fleet.sheffield.lock().unwrap());
         expect(&fleet, REBUILD, Exit::Success, &["sheffield is in sync"]).await;
     }
+}
+
+#[tokio::test]
+async fn an_asynchronous_copy_that_is_ahead_needs_the_override_unless_it_was_replaced() {
+    let ahead: Change = |a, b| {
+        spec(a)["database"]["durability"] = json!("Asynchronous");
+        set(a)["aloneSince"] = json!("0");
+        probe(b)["receivedLsn"] = json!("0/A");
+    };
+    for line in [REWIND, REBUILD] {
+        refused(line, "--discard-commits", ahead).await;
+    }
+    let fleet = fleet(ahead).await;
+    set(&mut fleet.newyork.lock().unwrap())["fork"] = json!("8");
+    expect(&fleet, "database rebuild sheffield", Exit::Usage, &["add --yes"]).await;
+}
+
+/// The Cluster names a CA, a password and a certificate, and owns these Secrets.
+fn own_secrets(api: &mut Api, owned: &[&str]) {
+    let spec = &mut object(api)["spec"];
+    spec["bootstrap"]["pg_basebackup"]["secret"] = json!({"name": "db-app"});
+    spec["externalClusters"][1]["sslRootCert"] = json!({"name": "db-ca"});
+    spec["externalClusters"][1]["sslCert"] = json!({"name": "db-replication"});
+    let secrets = [
+        ("db-app", "kubernetes.io/basic-auth"),
+        ("db-ca", "Opaque"),
+        ("db-pull", "kubernetes.io/dockerconfigjson"),
+        ("db-replication", "kubernetes.io/tls"),
+    ];
+    let secrets = secrets.map(|(name, kind)| {
+        let uid = if owned.contains(&name) { "sheffield" } else { "other" };
+        let owner = json!({"apiVersion": "x/v1", "kind": "Cluster", "name": "db", "uid": uid});
+        json!({"metadata": {"name": name, "ownerReferences": [owner]}, "type": kind})
+    });
+    api.others.insert(SECRETS, json!({"metadata": {}, "items": secrets}));
+}
+
+#[tokio::test]
+async fn a_rebuild_never_deletes_the_shared_ca_or_password() {
+    refused(REBUILD, "patch secret db-ca --type", |_, b| own_secrets(b, &["db-ca", "db-replication"])).await;
+    refused(REBUILD, "patch secret db-app db-ca --type", |_, b| own_secrets(b, &["db-app", "db-ca"])).await;
+    let fleet = operated("create", 201, |_, _| {}).await;
+    own_secrets(&mut fleet.sheffield.lock().unwrap(), &["db-pull", "db-replication"]);
+    expect(&fleet, REBUILD, Exit::Success, &["sheffield is in sync"]).await;
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use tempfile::NamedTempFile;
 use super::Repair;
 use crate::database::Database;
 use crate::exit::{Exit, Stop};
+use crate::hints::{as_text, quoted};
 use crate::install::objects::{items, kind};
 use crate::out::print;
 use crate::writer::{list, read, request, yaml};
@@ -99,13 +100,37 @@ impl Repair<'_> {
 
     /// The PVCs that the object owns.
     async fn claims(&self, object: &Value) -> Result<Vec<String>, Stop> {
-        let all =
-            list(self.copy.cluster, &kind("v1", "PersistentVolumeClaim"), &self.copy.name.namespace, "")
-                .await?;
-        let owned = all.iter().map(|claim| &claim["metadata"]).filter(|claim| {
-            items(&claim["ownerReferences"]).any(|owner| owner["uid"] == object["metadata"]["uid"])
+        let claims = self.owned(object, "PersistentVolumeClaim").await?;
+        Ok(claims.iter().map(|claim| format!("PVC {}", name_of(claim))).collect())
+    }
+
+    /// Fails if the deletion would take a Secret with it that the new object needs, such as the shared CA or password.
+    pub(super) async fn refuse_if_secrets_are_lost(&self, object: &Value) -> Result<(), Stop> {
+        let secrets = self.owned(object, "Secret").await?;
+        // An operator issues an equivalent certificate from the CA. Anything else that it generates is random.
+        let unique = secrets.iter().filter(|secret| secret["type"] != "kubernetes.io/tls");
+        let lost: Vec<_> = unique.map(name_of).filter(|name| mentions(&object["spec"], name)).collect();
+        if lost.is_empty() {
+            return Ok(());
+        }
+        Err(Stop::failure(format!(
+            "cannot rebuild {}: it owns Secrets that the new copy needs, and they would be deleted with it. Remove their \
+             owner first: {} -n {} patch secret {} --type=merge --patch {}",
+            self.copy,
+            self.copy.cluster.kubectl,
+            self.copy.name.namespace,
+            as_text(&lost.join(" ")),
+            quoted(r#"{"metadata":{"ownerReferences":null}}"#)
+        )))
+    }
+
+    /// The objects of a core kind that are deleted with the object.
+    async fn owned(&self, object: &Value, of: &str) -> Result<Vec<Value>, Stop> {
+        let mut all = list(self.copy.cluster, &kind("v1", of), &self.copy.name.namespace, "").await?;
+        all.retain(|one| {
+            items(&one["metadata"]["ownerReferences"]).any(|owner| owner["uid"] == object["metadata"]["uid"])
         });
-        Ok(owned.map(|claim| format!("PVC {}", claim["name"].as_str().unwrap_or_default())).collect())
+        Ok(all)
     }
 
     async fn create(&self, manifest: &Value, dry_run: bool) -> Result<(), Stop> {
@@ -117,5 +142,18 @@ impl Repair<'_> {
         let what = format!("create {name}{}", if dry_run { " (dry run)" } else { "" });
         // 409: a dry run has passed admission, or a GitOps tool was faster.
         request(cluster, &what, &[409], || api.create(&params, &object)).await.map(drop)
+    }
+}
+
+fn name_of(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+/// Whether any field has this value. A preset does not say which fields refer to Secrets.
+fn mentions(value: &Value, name: &str) -> bool {
+    match value {
+        Value::Object(fields) => fields.values().any(|field| mentions(field, name)),
+        Value::Array(all) => all.iter().any(|item| mentions(item, name)),
+        _ => value == name,
     }
 }

@@ -2,7 +2,7 @@
 
 use flagship_database::internal::{is_ahead, is_comparable};
 use flagship_database::{Observation, Probe};
-use flagship_k8s_api::InSyncStatus;
+use flagship_k8s_api::{Durability, InSyncStatus};
 use serde_json::Value;
 
 use super::{Method, Repair, is_halted};
@@ -97,8 +97,12 @@ impl Repair<'_> {
             ),
         )?;
         require(seen.id != live.id, format!("{copy} is also the leader's object: give each member its own"))?;
+        // An asynchronous set never had a standby to lose. Another such set without a fork may come from force-lead of a
+        // running primary, by which a person has chosen.
+        let is_asynchronous =
+            leader.spec.database.as_ref().and_then(|spec| spec.durability) == Some(Durability::Asynchronous);
         // An older daemon keeps no record.
-        let is_ahead = set.parse().is_ok_and(|set| is_comparable(&set))
+        let is_ahead = set.parse().is_ok_and(|set| is_comparable(&set) || (is_asynchronous && set.fork == 0))
             && seen.log.zip(live.log).is_some_and(|(own, other)| is_ahead(own, other));
         let is_suspect = live.record.standby_may_be_ahead() && seen.probe != Probe::Empty;
         require(
@@ -116,6 +120,7 @@ impl Repair<'_> {
                     problems.is_empty(),
                     format!("cannot rebuild {copy}: {}", as_text(&problems.join("; "))),
                 )?;
+                self.refuse_if_secrets_are_lost(&object).await?;
             }
         }
         Ok((object, seen))
