@@ -194,12 +194,15 @@ impl<'a> Protection<'a> {
         if let Some((database, addresses)) = &database {
             database.attach(writer, addresses).await?;
         }
+        let leader = self.leader();
+        leader.wait_until_serving(writer, "the application to be adopted and ready", Duration::ZERO).await?;
+        if let Some((database, addresses)) = &database {
+            database.route(writer, addresses).await?;
+        }
         if writer.dry_run {
             self.guard().await?;
             return say("Dry run: nothing was changed.");
         }
-        let leader = self.leader();
-        leader.wait_until_serving(writer, "the application to be adopted and ready", Duration::ZERO).await?;
         say(&format!("{}: leads, and the application is ready", leader.context()))?;
         for (at, site) in self.sites.iter().enumerate() {
             if site.member.state().await?.has(ADOPTING_ANNOTATION) {
@@ -249,14 +252,13 @@ impl<'a> Protection<'a> {
 
     /// Two commits: the second, which lets the standbys lead, is written once the founder has adopted the application.
     async fn export(&self, dir: &Path) -> Result<(), Stop> {
-        let applied = |site: &Site| {
-            site.state.as_ref().is_some_and(|state| state.holds(ConditionType::Ready) == Some("Leading"))
-        };
-        let is_adopted = self.sites.iter().any(applied);
+        let mut states = self.sites.iter().filter_map(|site| site.state.as_ref());
+        let leader = states.find(|state| state.holds(ConditionType::Ready) == Some("Leading"));
+        let is_adopted = leader.is_some();
         let database = match &self.database {
             Some(database) => match database.addresses().await? {
-                Some(addresses) => Some((database, addresses)),
-                None => return self.export_services(dir, database),
+                Some(addresses) if !database.awaits_shared() => Some((database, addresses)),
+                _ => return self.export_prerequisites(dir, database),
             },
             None => None,
         };
@@ -305,7 +307,13 @@ impl<'a> Protection<'a> {
         }
         if let Some((database, addresses)) = &database {
             database.export(&self.args.writer, dir, addresses)?;
-            database.advise_on_export().await?;
+            database.advise_on_export(addresses).await?;
+            if let Some(why) = leader.and_then(database::why_not_in_sync) {
+                return say(&format!(
+                    "Not protected yet: the second copy of the database is not in sync ({why}). Apply these files, wait \
+                     until the condition DatabaseInSync is True, then export again."
+                ));
+            }
         }
         say(match is_adopted {
             true => "The application is adopted. Once these files are applied, the standbys can take over.",
@@ -316,8 +324,8 @@ impl<'a> Protection<'a> {
         })
     }
 
-    /// A commit before those two, because the copies of a database need each other's addresses.
-    fn export_services(&self, dir: &Path, database: &Database) -> Result<(), Stop> {
+    /// A commit before those two, because the copies of a database need each other's addresses and the same Secrets.
+    fn export_prerequisites(&self, dir: &Path, database: &Database) -> Result<(), Stop> {
         for (at, Site { member, .. }) in self.sites.iter().enumerate() {
             let namespace = self.copies(at).iter().filter(|copy| copy["kind"] == "Namespace");
             let file = format!("{}.namespace", member.owner.namespace);
@@ -328,10 +336,11 @@ impl<'a> Protection<'a> {
                 &Vec::from_iter(namespace.map(never_pruned)),
             )?;
         }
-        database.export_services(&self.args.writer, dir)?;
+        database.export_prerequisites(&self.args.writer, dir)?;
         say(
-            "Not protected yet: these files only expose the database to the other cluster. Apply them, wait until the \
-             Services have addresses, then export again.",
+            "Not protected yet: these files only expose the database to the other cluster, and copy the Secrets that it \
+             needs there. Apply them, including any that Git ignores, wait until the Services have addresses, then \
+             export again.",
         )
     }
 }

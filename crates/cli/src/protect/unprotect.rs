@@ -14,7 +14,7 @@ use flagship_types::Callsign;
 use serde_json::{Value, json};
 
 use super::args::UnprotectArgs;
-use super::database::removal::{DatabaseRemoval, keep_reachable};
+use super::database::removal::{DatabaseRemoval, keep_reachable, refuse_if_standby_is_needed};
 use super::guard::GuardRemoval;
 use crate::application::member::{ADOPTING_ANNOTATION, Member, State, unlisted};
 use crate::application::objects::{
@@ -66,7 +66,7 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
     };
     let removal = Removal::plan(&scene, writer).await?;
     let database = match &removal.leader {
-        Some(leader) => DatabaseRemoval::plan(&removal.members, leader)?,
+        Some(leader) => DatabaseRemoval::plan(&scene, &removal.members, leader)?,
         None => None,
     };
     if let Some(guard) = GuardRemoval::plan(&removal.members)? {
@@ -75,6 +75,15 @@ pub(crate) async fn run(args: &UnprotectArgs) -> Result<Exit, Stop> {
         }
         guard.run(writer).await?;
         removal.refuse_if_moved().await?;
+        if database.is_some() {
+            // The primary may have failed during the rollout.
+            let scene = Scene::look(clusters, Some(wanted)).await?;
+            let mut members = Vec::new();
+            for member in Member::all(&scene) {
+                members.extend(member.read().await?.map(|state| (member, state)));
+            }
+            refuse_if_standby_is_needed(&scene, &members)?;
+        }
     }
     if let Some(dir) = &writer.export {
         if let Some(database) = &database {

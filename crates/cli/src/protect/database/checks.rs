@@ -23,6 +23,15 @@ pub(super) fn is_ready(cluster: &Value) -> bool {
     items(&cluster["status"]["conditions"]).any(|one| one["type"] == "Ready" && one["status"] == "True")
 }
 
+/// The operator does not retry, for example after the Job that copies the data has failed.
+pub(super) fn is_unrecoverable(cluster: &Value) -> bool {
+    cluster["status"]["phase"] == "Cluster is unrecoverable and needs manual intervention"
+}
+
+pub(super) fn has_data(cluster: &Value) -> bool {
+    is_ready(cluster) || cluster["status"]["currentPrimary"].as_str().is_some_and(|pod| !pod.is_empty())
+}
+
 /// What the operator is doing.
 pub(super) fn phase(cluster: &Value) -> String {
     let text = |field: &str| cluster["status"][field].as_str().filter(|text| !text.is_empty());

@@ -6,7 +6,7 @@ use flagship_payload::ObjectId;
 use json_patch::merge;
 use serde_json::{Value, json};
 
-use super::{Addresses, Database, DatabaseCopy, changes, manifests, services};
+use super::{Addresses, Database, DatabaseCopy, OLD_SOURCE, changes, checks, manifests, services};
 use crate::exit::Stop;
 use crate::hints::quoted;
 use crate::install::objects::Named;
@@ -21,14 +21,25 @@ pub(super) fn service_file(namespace: &str, name: &str) -> String {
 }
 
 impl Database {
-    /// The first commit, because the other files need the Services' addresses.
-    pub(in crate::protect) fn export_services(&self, writer: &WriterArgs, dir: &Path) -> Result<(), Stop> {
+    /// Whether the second Cluster must not be created yet. Its operator would generate a CA and passwords of its own.
+    pub(in crate::protect) fn awaits_shared(&self) -> bool {
+        self.copies[1].live.is_none() && !self.shared.missing.is_empty()
+    }
+
+    /// The first commit, because the Clusters need the Services' addresses and the shared objects.
+    pub(in crate::protect) fn export_prerequisites(
+        &self,
+        writer: &WriterArgs,
+        dir: &Path,
+    ) -> Result<(), Stop> {
         let file = service_file(&self.id.namespace, &services::local_name(&self.id));
         for DatabaseCopy { member, services, .. } in self.copies.iter().filter(|copy| !copy.services.is_users)
         {
             writer.export(dir, &member.name, &file, std::slice::from_ref(&services.local))?;
         }
-        Ok(())
+        let shared: Vec<_> = self.shared.missing.iter().map(never_pruned).collect();
+        let file = format!("{}.{}.cluster.shared", self.id.namespace, self.id.name);
+        writer.export(dir, &self.copies[1].member.name, &file, &shared)
     }
 
     pub(in crate::protect) fn export(
@@ -37,7 +48,7 @@ impl Database {
         dir: &Path,
         addresses: &Addresses,
     ) -> Result<(), Stop> {
-        self.export_services(writer, dir)?;
+        self.export_prerequisites(writer, dir)?;
         let ObjectId { namespace, name, .. } = &self.id;
         for (at, copy) in self.copies.iter().enumerate() {
             let export =
@@ -45,10 +56,6 @@ impl Database {
             let leader = copy.services.leader(&addresses[1 - at]);
             export(service_file(namespace, &services::leader_name(&self.id)), &[leader])?;
             export(format!("{namespace}.{name}.cluster.rbac"), &self.role(copy)?)?;
-            if at == 1 {
-                let shared: Vec<_> = self.shared.missing.iter().map(never_pruned).collect();
-                export(format!("{namespace}.{name}.cluster.shared"), &shared)?;
-            }
             export(format!("{namespace}.{name}.cluster"), &[never_pruned(&self.manifest(at, addresses))])?;
         }
         Ok(())
@@ -71,7 +78,19 @@ impl Database {
     }
 
     /// Prints what files cannot do.
-    pub(in crate::protect) async fn advise_on_export(&self) -> Result<(), Stop> {
+    pub(in crate::protect) async fn advise_on_export(&self, addresses: &Addresses) -> Result<(), Stop> {
+        let second = &self.copies[1];
+        let failed =
+            second.live.as_ref().filter(|live| checks::is_unrecoverable(live) && !checks::has_data(live));
+        let cause = failed.map(|live| format!("has failed ({})", checks::phase(live)));
+        if let Some(cause) =
+            cause.or_else(|| self.copies_from_old_address(&addresses[0]).then(|| OLD_SOURCE.into()))
+        {
+            say(&format!(
+                "warning: {} in {} {cause}. Once these files are applied, delete it there and create it again from them.",
+                second.named, second.member.name
+            ))?;
+        }
         let DatabaseCopy { member, named, live, .. } = &self.copies[0];
         say(&format!(
             "The file {}/{}.{}.cluster.yaml replaces your manifest of {named}. Replace it in place: a tool that prunes \

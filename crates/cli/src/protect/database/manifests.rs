@@ -44,17 +44,11 @@ pub(super) fn with_entries(list: &Value, key: &str, entries: impl IntoIterator<I
     all.into()
 }
 
-/// The readiness probe that several instances need, unless the Cluster has it.
+/// The period of the readiness probe that several instances need, unless the Cluster has it. The daemon sets the type.
 pub(super) fn readiness(cluster: &Value) -> Option<Value> {
-    let (spec, probe) = (&cluster["spec"], &cluster["spec"]["probes"]["readiness"]);
-    let mut wanted = json!({"type": "streaming"});
-    if probe["maximumLag"].is_null() {
-        wanted["maximumLag"] = "32Mi".into();
-    }
-    if !matches!(probe["periodSeconds"].as_u64(), Some(1..=3)) {
-        wanted["periodSeconds"] = 3.into();
-    }
-    (spec["instances"].as_u64() >= Some(3) && changes(probe, &wanted)).then_some(wanted)
+    let spec = &cluster["spec"];
+    let is_frequent = matches!(spec["probes"]["readiness"]["periodSeconds"].as_u64(), Some(1..=3));
+    (spec["instances"].as_u64() >= Some(3) && !is_frequent).then(|| json!({"periodSeconds": 3}))
 }
 
 /// The merge patch with which a Cluster can follow its peer.
@@ -117,6 +111,13 @@ pub(super) fn authored(id: &ObjectId, live: &Value, preset: &flagship_database::
     manifest["metadata"]["namespace"] = id.namespace.clone().into();
     // The operator derives it from the role.
     remove(&mut manifest, "spec.postgresql.parameters.archive_mode");
+    let daemons = items(&live["metadata"]["managedFields"])
+        .filter(|entry| entry["manager"] == flagship_database::FIELD_MANAGER);
+    for probe in daemons.map(|entry| &entry["fieldsV1"]["f:spec"]["f:probes"]["f:readiness"]) {
+        if probe["f:type"].is_object() {
+            remove(&mut manifest, "spec.probes.readiness.type");
+        }
+    }
     // `replica` without `primary` would demote a primary that the daemon has not adopted.
     remove(
         &mut manifest,

@@ -21,12 +21,13 @@ use serde_json::{Value, json};
 use super::args::{DatabaseArgs, ProtectArgs};
 use super::roots::Roots;
 use super::site::Site;
-use crate::application::member::Member;
+use crate::application::member::{Member, State};
 use crate::application::objects::listed;
 use crate::application::permissions;
 use crate::exit::{Exit, Stop};
 use crate::install::objects::{Named, items, kind};
-use crate::writer::{WriterArgs, read, say};
+use crate::style::printable;
+use crate::writer::{WriterArgs, poll_for, read, say};
 use manifests::{Endpoint, changes, patched};
 use services::Services;
 use shared::Shared;
@@ -39,6 +40,8 @@ const ROLES: [&str; 2] = [
     include_str!("../../../../../deploy/extra/follow.yaml"),
 ];
 const EXEC: &str = "pods/exec";
+/// Continues a sentence about the second copy.
+const OLD_SOURCE: &str = "has no data yet, and the Job that copies it keeps the primary's old address";
 
 /// Where each copy is reached from the other cluster, in the order of [`Database::copies`].
 pub(super) type Addresses = [PeerAddress; 2];
@@ -93,6 +96,27 @@ impl DatabaseCopy {
     fn is_managed(&self) -> bool {
         self.spec["database"].is_object()
     }
+
+    /// The error for a second copy that no further run can finish.
+    fn stuck(&self, cause: &str) -> Stop {
+        let Self { member, named, .. } = self;
+        Stop::failure(printable(&format!(
+            "{}: {named} {cause}. Delete it, unless you need its data, and run this command again: {} delete \
+             --namespace {} clusters.{GROUP} {}",
+            member.context(),
+            member.cluster.kubectl,
+            named.namespace,
+            named.name
+        )))
+    }
+}
+
+/// Why the leader's status does not show a standby that is as current as the durability requires.
+pub(super) fn why_not_in_sync(leader: &State) -> Option<String> {
+    let which = ConditionType::DatabaseInSync;
+    let is_asynchronous =
+        conditions::get(&leader.status.conditions, which).is_some_and(|one| one.reason == "Asynchronous");
+    (!is_asynchronous && leader.holds(which).is_none()).then(|| leader.why_not(which))
 }
 
 fn named(id: &ObjectId) -> Named {
@@ -141,7 +165,7 @@ impl Database {
                 listed(omitted)
             )));
         }
-        let shared = Shared::read(&first, from, to, &mut errors).await?;
+        let shared = Shared::read(&first, from, &copies[1], &mut errors).await?;
         let auto_rewind =
             flags.auto_rewind || copies.iter().any(|copy| copy.spec["database"]["autoRewind"] == true);
         let database = Self { id, fleet, auto_rewind, copies, shared, second };
@@ -163,8 +187,8 @@ impl Database {
         ))?;
         if manifests::readiness(first).is_some() {
             say(
-                "spec.probes.readiness becomes streaming, so that commits do not wait for a local replica that is \
-                 stuck. The operator rolls the database's pods for that, including the primary.",
+                "spec.probes.readiness.periodSeconds becomes 3, so that commits do not wait long for a local replica \
+                 that is stuck. The operator rolls the database's pods for that, including the primary.",
             )?;
         }
         notes.iter().try_for_each(|note| say(note))
@@ -243,6 +267,20 @@ impl Database {
         Ok(first.ok().zip(second.ok()).map(Into::into))
     }
 
+    /// Whether the first copying of the data began with another address. Its Job reads that only once.
+    fn copies_from_old_address(&self, source: &PeerAddress) -> bool {
+        let [first, second] = &self.copies;
+        let empty = second.live.iter().filter(|live| !checks::has_data(live));
+        empty
+            .flat_map(|live| items(&live["spec"]["externalClusters"]))
+            .filter(|entry| entry["name"] == *first.member.name)
+            .map(|entry| &entry["connectionParameters"])
+            .any(|old| {
+                let port = old["port"].as_str().map_or(Ok(services::PORT), str::parse);
+                old["host"] != *source.host() || port != Ok(source.port())
+            })
+    }
+
     /// Everything up to a running second copy. The namespaces must exist.
     pub(super) async fn prepare(&self, writer: &WriterArgs) -> Result<Addresses, Stop> {
         let [first, second] = &self.copies;
@@ -254,6 +292,17 @@ impl Database {
             first.services.wait_for_address(writer, &first.member.cluster).await?,
             second.services.wait_for_address(writer, &second.member.cluster).await?,
         ];
+        // Before the patch, after which a repeated run could not tell.
+        if self.copies_from_old_address(&addresses[0]) {
+            if !second.is_managed() {
+                return Err(second.stuck(OLD_SOURCE));
+            }
+            say(&format!(
+                "warning: {} in {name} {OLD_SOURCE}: afterwards run flagship database rebuild {name}",
+                second.named,
+                name = second.member.name
+            ))?;
+        }
         for copy in &self.shared.missing {
             writer.create(&second.member.cluster, copy).await?;
         }
@@ -280,60 +329,56 @@ impl Database {
     }
 
     async fn wait_until_copied(&self, writer: &WriterArgs, source: &PeerAddress) -> Result<(), Stop> {
-        let DatabaseCopy { member, named, .. } = &self.copies[1];
+        let second @ DatabaseCopy { member, named, .. } = &self.copies[1];
         let is_running = async || {
             let live = read(&member.cluster, named).await?.unwrap_or_default();
+            if checks::is_unrecoverable(&live) {
+                return Err(second.stuck(&format!("has failed ({})", checks::phase(&live))));
+            }
             Ok(if checks::is_ready(&live) { Ok(()) } else { Err(checks::phase(&live)) })
         };
-        writer.wait(member.context(), "the second copy of the database", is_running).await.map_err(|stop| {
-            let advice = format!(
-                "A large database needs a longer --timeout. If the copy makes no progress, check that pods in {} \
-                 reach {source}, and read the log of its Job: {} logs --namespace {} -l cnpg.io/cluster={}",
-                member.name, member.cluster.kubectl, self.id.namespace, self.id.name
-            );
-            Stop::new(stop.exit, format!("{}\n{advice}", stop.message))
-        })
+        if writer.dry_run {
+            return Ok(());
+        }
+        let remedy = format!(
+            "Run the same command again to continue: a large database needs a longer --timeout. If the copy makes no \
+             progress, check that pods in {} reach {source}, and read the log of its Job: {} logs --namespace {} -l \
+             cnpg.io/cluster={}",
+            member.name, member.cluster.kubectl, self.id.namespace, self.id.name
+        );
+        poll_for(writer.timeout, member.context(), "the second copy of the database", &remedy, is_running)
+            .await
     }
 
-    /// Adds the database to MultiClusters that an earlier run created without it, and routes the clients' Service.
+    /// Adds the database to MultiClusters that an earlier run created without it.
     pub(super) async fn attach(&self, writer: &WriterArgs, addresses: &Addresses) -> Result<(), Stop> {
         // The standby first: without spec.database it could start the application beside a read-only copy.
-        for (at, DatabaseCopy { member, services, .. }) in self.copies.iter().enumerate().rev() {
+        for (at, copy) in self.copies.iter().enumerate().rev().filter(|(_, copy)| copy.spec.is_object()) {
             let patch = json!({"spec": self.spec(at, addresses)});
-            if self.copies[at].spec.is_object() {
-                member.update(writer, &patch, "has new database settings").await?;
-            }
-            services.route_by_daemon(writer, &member.cluster, &addresses[1 - at]).await?;
+            copy.member.update(writer, &patch, "has new database settings").await?;
+        }
+        Ok(())
+    }
+
+    /// Hands the clients' Service to the daemons, which can route it only once there is a leader.
+    pub(super) async fn route(&self, writer: &WriterArgs, addresses: &Addresses) -> Result<(), Stop> {
+        for (at, DatabaseCopy { member, services, .. }) in self.copies.iter().enumerate() {
+            services.route_by_daemon(writer, member, &addresses[1 - at]).await?;
         }
         Ok(())
     }
 
     pub(super) async fn wait_until_in_sync(&self, writer: &WriterArgs, leader: &Member) -> Result<(), Stop> {
-        let is_in_sync = async || {
-            let state = leader.state().await?;
-            let which = ConditionType::DatabaseInSync;
-            let is_asynchronous = conditions::get(&state.status.conditions, which)
-                .is_some_and(|one| one.reason == "Asynchronous");
-            Ok(if is_asynchronous || state.holds(which).is_some() {
-                Ok(())
-            } else {
-                Err(state.why_not(which))
-            })
-        };
+        let is_in_sync = async || Ok(why_not_in_sync(&leader.state().await?).map_or(Ok(()), Err));
         writer.wait(leader.context(), "the second copy to be in sync", is_in_sync).await?;
         for DatabaseCopy { member, .. } in &self.copies {
-            let is_routed = async || {
-                let state = member.state().await?;
-                if self.auto_rewind && state.json["spec"]["database"]["autoRewind"] != true {
-                    return Err(Stop::failure(format!(
-                        "{}: this release of the daemon has no automatic rewind: upgrade it, and run this command again",
-                        member.context()
-                    )));
-                }
-                let which = ConditionType::Followed;
-                Ok(state.holds(which).map(drop).ok_or_else(|| state.why_not(which)))
-            };
-            writer.wait(member.context(), "the Service for clients", is_routed).await?;
+            services::wait_until_routed(writer, member).await?;
+            if self.auto_rewind && member.state().await?.json["spec"]["database"]["autoRewind"] != true {
+                return Err(Stop::failure(format!(
+                    "{}: this release of the daemon has no automatic rewind: upgrade it, and run this command again",
+                    member.context()
+                )));
+            }
         }
         Ok(())
     }

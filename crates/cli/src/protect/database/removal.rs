@@ -12,7 +12,9 @@ use crate::application::member::{Member, State};
 use crate::application::objects::{id_of, metadata};
 use crate::exit::Stop;
 use crate::install::objects::{Named, kind};
+use crate::operator::scene::Scene;
 use crate::protect::selection::unmarked;
+use crate::status::view::DatabaseView;
 use crate::writer::{WriterArgs, read, say};
 
 /// The members that manage a database, the leader first.
@@ -25,12 +27,33 @@ fn has_database(state: &State) -> bool {
     !state.is_terminating() && (state.object.spec.database.is_some() || state.status.database.is_some())
 }
 
+/// Fails while the fleet depends on the standby: the removal withdraws it, and presents its copy as one to delete.
+pub(in crate::protect) fn refuse_if_standby_is_needed(
+    scene: &Scene,
+    members: &[(Member, State)],
+) -> Result<(), Stop> {
+    let mut leaders = members.iter().map(|(_, state)| state).filter(|state| state.status.leading);
+    if leaders.any(|state| state.json["status"]["database"]["commitsStopped"]["failoverAt"].is_string()) {
+        return Err(Stop::failure(
+            "unprotecting now would cancel the database's failover: run this command again when commits have resumed",
+        ));
+    }
+    match scene.view.database.as_ref().and_then(DatabaseView::ahead) {
+        Some(alarm) => Err(Stop::failure(format!(
+            "{alarm}. Unprotecting now could abandon the only complete copy. See what to do: flagship explain"
+        ))),
+        None => Ok(()),
+    }
+}
+
 impl<'a> DatabaseRemoval<'a> {
     /// `None`: there is nothing to remove.
     pub(in crate::protect) fn plan(
+        scene: &Scene,
         members: &'a [(Member, State)],
         leader: &'a str,
     ) -> Result<Option<Self>, Stop> {
+        refuse_if_standby_is_needed(scene, members)?;
         let mut members: Vec<_> = members.iter().filter(|(_, state)| has_database(state)).collect();
         members.sort_by_key(|(member, _)| member.name != leader);
         for (member, state) in &members {

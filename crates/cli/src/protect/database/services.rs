@@ -3,17 +3,19 @@
 
 use std::net::IpAddr;
 
+use flagship_k8s_api::ConditionType;
 use flagship_payload::ObjectId;
 use flagship_types::PeerAddress;
 use kube::api::Patch;
 use serde_json::{Value, json};
 
+use crate::application::member::Member;
 use crate::application::objects::{FLEET_ANNOTATION, id_of};
 use crate::cluster::Cluster;
 use crate::connect::address::exposed_at;
 use crate::exit::Stop;
+use crate::install;
 use crate::install::objects::{Named, items, kind};
-use crate::install::{self, verify};
 use crate::protect::selection::unmarked;
 use crate::writer::{Polled, WriterArgs, list, read};
 
@@ -21,6 +23,21 @@ pub(super) const PORT: u16 = 5432;
 const CLUSTER_LABEL: &str = "cnpg.io/cluster";
 /// Endings of annotations that name one particular load balancer or address, which two Services cannot share.
 const IDENTIFYING: [&str; 7] = ["name", "-id", "/id", ".id", "allocations", "addresses", "dns-label"];
+/// The annotations with which cloud providers make a load balancer internal.
+const INTERNAL: [(&str, &str); 10] = [
+    ("service.beta.kubernetes.io/aws-load-balancer-scheme", "internal"),
+    ("service.beta.kubernetes.io/aws-load-balancer-internal", "true"),
+    ("service.beta.kubernetes.io/aws-load-balancer-internal", "0.0.0.0/0"),
+    ("service.beta.kubernetes.io/azure-load-balancer-internal", "true"),
+    ("service.beta.kubernetes.io/alibaba-cloud-loadbalancer-address-type", "intranet"),
+    ("service.beta.kubernetes.io/oci-load-balancer-internal", "true"),
+    ("service.beta.kubernetes.io/openstack-internal-load-balancer", "true"),
+    ("service.kubernetes.io/ibm-load-balancer-cloud-provider-ip-type", "private"),
+    ("networking.gke.io/load-balancer-type", "Internal"),
+    ("cloud.google.com/load-balancer-type", "Internal"),
+];
+const RESTRICT: &str =
+    "spec.loadBalancerSourceRanges or your provider's annotation for an internal load balancer";
 
 pub(super) struct Services {
     /// The manifest of `NAME-local`.
@@ -87,10 +104,10 @@ impl Services {
                     errors.push(format!(
                         "{context}: the daemon has no Service that the database's could imitate: {own}"
                     ));
-                } else if is_public(&daemon) {
+                } else if let Some(why) = why_public(&daemon) {
                     errors.push(format!(
-                        "{context}: the daemon's load balancer is public, and one like it would expose PostgreSQL to \
-                         the internet: {own}"
+                        "{context}: the daemon's load balancer {why}, and one like it could expose PostgreSQL to the \
+                         internet: {own}, with {RESTRICT}"
                     ));
                 }
                 like_the_daemons(&daemon, metadata(&local_name), &database.name)
@@ -125,7 +142,16 @@ impl Services {
     }
 
     pub(super) async fn address(&self, cluster: &Cluster) -> Polled<PeerAddress> {
-        let service = read(cluster, &Named::of_manifest(&self.local)).await?.unwrap_or_default();
+        let name = Named::of_manifest(&self.local);
+        let service = read(cluster, &name).await?.unwrap_or_default();
+        // The daemon's may be private because of a setting that was not copied, such as a fixed address.
+        if let Some(why) = why_public(&service).filter(|_| !self.is_users) {
+            return Err(Stop::failure(format!(
+                "{}: {name} {why}, so it may be exposing PostgreSQL to the internet: delete it now, and create your \
+                 own with {RESTRICT}",
+                cluster.context
+            )));
+        }
         let ports = &service["spec"]["ports"];
         let port = items(ports).find(|port| port["targetPort"] == PORT).unwrap_or(&ports[0]);
         exposed_at(cluster, &service, port).await
@@ -143,13 +169,14 @@ impl Services {
         writer.poll(&cluster.context, &what, async || self.address(cluster).await).await
     }
 
-    /// Updates a `NAME-leader` that an earlier run has left.
+    /// Updates a `NAME-leader` that an earlier run has left. The fleet must have a leader.
     pub(super) async fn route_by_daemon(
         &self,
         writer: &WriterArgs,
-        cluster: &Cluster,
+        member: &Member,
         peer: &PeerAddress,
     ) -> Result<(), Stop> {
+        let cluster = &member.cluster;
         let Some(live) = &self.live_leader else { return Ok(()) };
         let name = Named::of_manifest(&self.leader(peer));
         let mut ports = live["spec"]["ports"].clone();
@@ -162,7 +189,12 @@ impl Services {
         }
         // Kubernetes keeps the endpoints of a removed selector, which would send clients to a standby.
         let endpoints = kube::core::ApiResource { plural: "endpoints".into(), ..kind("v1", "Endpoints") };
-        writer.delete(cluster, &Named::new(endpoints, &name.namespace, &name.name)).await?;
+        let endpoints = Named::new(endpoints, &name.namespace, &name.name);
+        if read(cluster, &endpoints).await?.is_some() {
+            // Clients depend on them until the daemon has written its own.
+            wait_until_routed(writer, member).await?;
+            writer.delete(cluster, &endpoints).await?;
+        }
         let selector = format!(
             "kubernetes.io/service-name={},endpointslice.kubernetes.io/managed-by=endpointslice-controller.k8s.io",
             name.name
@@ -176,21 +208,42 @@ impl Services {
     }
 }
 
+pub(super) async fn wait_until_routed(writer: &WriterArgs, member: &Member) -> Result<(), Stop> {
+    let is_routed = async || {
+        let (state, which) = (member.state().await?, ConditionType::Followed);
+        Ok(state.holds(which).map(drop).ok_or_else(|| state.why_not(which)))
+    };
+    writer.wait(member.context(), "the Service for clients", is_routed).await
+}
+
 fn is_exposed(service: &Value) -> bool {
     service["spec"]["type"] == "LoadBalancer" || service["spec"]["type"] == "NodePort"
 }
 
-fn is_public(service: &Value) -> bool {
-    let is_restricted = items(&service["spec"]["loadBalancerSourceRanges"]).next().is_some();
-    let is_private = match verify::address(service).and_then(|address| address.parse().ok()) {
-        // 100.64.0.0/10 is shared address space, which VPNs use.
-        Some(IpAddr::V4(ip)) => {
-            ip.is_private() || ip.is_loopback() || matches!(ip.octets(), [100, 64..=127, ..])
+/// Why the internet may reach this load balancer. Continues a sentence about it.
+fn why_public(service: &Value) -> Option<&'static str> {
+    let ranges: Vec<_> =
+        items(&service["spec"]["loadBalancerSourceRanges"]).filter_map(Value::as_str).collect();
+    let is_restricted = !ranges.is_empty() && !ranges.iter().any(|range| range.trim().ends_with("/0"));
+    if is_restricted || service["spec"]["type"] != "LoadBalancer" {
+        return None;
+    }
+    let is_internal = INTERNAL.iter().any(|(key, value)| service["metadata"]["annotations"][key] == *value);
+    items(&service["status"]["loadBalancer"]["ingress"]).find_map(|ingress| {
+        match ingress["ip"].as_str().and_then(|ip| ip.parse().ok()) {
+            Some(ip) => (!is_private(ip)).then_some("has a public IP address"),
+            None => (ingress["hostname"].is_string() && !is_internal)
+                .then_some("has a host name and is not known to be internal"),
         }
-        Some(IpAddr::V6(ip)) => ip.is_unique_local() || ip.is_loopback(),
-        None => true,
-    };
-    !is_private && !is_restricted
+    })
+}
+
+fn is_private(ip: IpAddr) -> bool {
+    match ip {
+        // 100.64.0.0/10 is shared address space, which VPNs use.
+        IpAddr::V4(ip) => ip.is_private() || ip.is_loopback() || matches!(ip.octets(), [100, 64..=127, ..]),
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_loopback(),
+    }
 }
 
 /// With the type and settings of the daemon's Service, such as those that make a load balancer internal.

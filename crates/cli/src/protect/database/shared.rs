@@ -40,7 +40,7 @@ impl Shared {
     pub(super) async fn read(
         first: &Value,
         from: &Site,
-        to: &Site,
+        to: &DatabaseCopy,
         errors: &mut Vec<String>,
     ) -> Result<Self, Stop> {
         let (source, target) = (&from.member, &to.member);
@@ -57,9 +57,9 @@ impl Shared {
                 )),
                 Some(other) if is_credential && differs(&object["data"], &other["data"]) => {
                     errors.push(format!(
-                        "{} has a different {id}, and both copies need the same CA and passwords: delete it there, or \
-                         make it equal",
-                        target.name
+                        "{} has a different {id}, and both copies need the same CA and passwords: {}",
+                        target.name,
+                        how_to_replace(&other, to)
                     ));
                 }
                 Some(_) => {}
@@ -104,6 +104,22 @@ impl Shared {
             writer.patch(cluster, name, &kube::api::Patch::Merge(&patch), change).await?;
         }
         Ok(())
+    }
+}
+
+/// The remedy for a Secret of the second cluster that differs from the first one's.
+fn how_to_replace(secret: &Value, second: &DatabaseCopy) -> String {
+    let Some(live) = &second.live else { return "delete it there, or make it equal".into() };
+    // The operator would generate another Secret, and would keep the certificates that the wrong CA has issued.
+    let is_in_use = secret["data"]["ca.crt"].is_string() || is_owned(secret, live);
+    // A primary may be the only complete copy.
+    let is_primary = second.preset.settings(live).primary;
+    match is_in_use && !is_primary {
+        true => format!(
+            "first delete {} there, also from Git, unless you need its data. Then delete the Secret if it remains",
+            second.named
+        ),
+        false => "make it equal".into(),
     }
 }
 

@@ -30,6 +30,14 @@ pub(super) struct Api {
     pub(super) writes: usize,
     /// Writes are refused after this many, which interrupts a command.
     pub(super) write_limit: Option<usize>,
+    /// The address that the load balancer assigns to `db-local`, instead of a private IP address.
+    pub(super) ingress: Option<Value>,
+    /// The status of a new Cluster, instead of a ready one.
+    pub(super) new_cluster: Option<Value>,
+    /// The type and reason of a condition of the MultiCluster that is False.
+    pub(super) failing: Option<(&'static str, &'static str)>,
+    /// `status.database`, instead of one with only the name.
+    pub(super) database: Option<Value>,
 }
 
 impl Api {
@@ -88,11 +96,13 @@ impl Api {
         let leads = self.name == "east";
         if let Some(service) = self.objects.get_mut(&core("services", "db-local")) {
             let (ip, node_port) = if leads { ("10.0.1.5", 30001) } else { ("10.0.2.5", 30002) };
-            service["status"] = json!({"loadBalancer": {"ingress": [{"ip": ip}]}});
+            let ingress = self.ingress.clone().unwrap_or_else(|| json!({"ip": ip}));
+            service["status"] = json!({"loadBalancer": {"ingress": [ingress]}});
             service["spec"]["ports"][0]["nodePort"] = node_port.into();
         }
         if let Some(cluster) = self.objects.get_mut(CLUSTER).filter(|cluster| cluster["status"].is_null()) {
-            cluster["status"] = json!({"systemID": "7", "conditions": [{"type": "Ready", "status": "True"}]});
+            let ready = json!({"systemID": "7", "conditions": [{"type": "Ready", "status": "True"}]});
+            cluster["status"] = self.new_cluster.clone().unwrap_or(ready);
         }
         let Some(member) = self.objects.get_mut(MEMBER) else { return };
         let (mode, has_database) =
@@ -103,12 +113,13 @@ impl Api {
             "a standby without a database could lead"
         );
         let conditions = ["Ready", "Leading", "PayloadApplied", "ConfigInForce", "DatabaseInSync", "Followed"].map(|kind| {
-            json!({"type": kind, "status": "True", "reason": "Leading", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"})
+            let (status, reason) = self.failing.filter(|(which, _)| *which == kind).map_or(("True", "Leading"), |(_, reason)| ("False", reason));
+            json!({"type": kind, "status": status, "reason": reason, "message": reason, "lastTransitionTime": "2026-01-01T00:00:00Z"})
         });
         member["status"] = json!({
             "callsign": "default/db", "member": self.name, "leader": "east", "leading": leads, "term": 1,
             "role": if leads { "Leader" } else { "Standby" }, "conditions": conditions,
-            "database": has_database.then(|| json!({"name": "db"})),
+            "database": has_database.then(|| self.database.clone().unwrap_or_else(|| json!({"name": "db"}))),
             "members": [{"name": if leads { "west" } else { "east" }, "state": "Alive"}],
             "configuration": {"version": 1, "mode": mode, "failback": "Manual", "failbackDelay": "1s", "restartGrace": "3s"},
         });
@@ -229,6 +240,10 @@ impl Pair {
         let (actual, output) = self.attempt(command).await;
         assert_says(&output, expected);
         assert_eq!((actual, writes()), (exit, before), "{command}:\n{output}");
+    }
+
+    pub(super) fn has_exported(&self, file: &str) -> bool {
+        self.dir.path().join(file).exists()
     }
 
     /// The objects in an exported file.

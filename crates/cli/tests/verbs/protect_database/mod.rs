@@ -150,10 +150,7 @@ async fn node_ports_several_instances_and_another_storage_class_are_handled() {
     assert_says(&pair.run(PROTECT).await, &["rolls the database's pods", "lacks the StorageClass"]);
     let [east, west] = ["east", "west"].map(|name| pair.get(name, CLUSTER)["spec"].take());
     for spec in [&east, &west] {
-        assert_eq!(
-            spec["probes"],
-            json!({"readiness": {"type": "streaming", "maximumLag": "32Mi", "periodSeconds": 3}})
-        );
+        assert_eq!(spec["probes"], json!({"readiness": {"periodSeconds": 3}}));
     }
     assert_eq!([&east["storage"]["storageClass"], &west["storage"]["storageClass"]], ["fast", "standard"]);
     assert_eq!(east["externalClusters"][0]["name"], "old");
@@ -279,7 +276,152 @@ async fn unprotect_releases_the_database_and_keeps_it_reachable() {
     let selector = || pair.get("east", &core("services", "db-leader"))["spec"]["selector"].take();
     assert_eq!(selector(), json!({"cnpg.io/cluster": "db", "cnpg.io/instanceRole": "primary"}));
 
-    pair.api("east").merge(&core("endpoints", "db-leader"), &json!({"metadata": {}}));
+    let endpoints = core("endpoints", "db-leader");
+    pair.api("east").merge(&endpoints, &json!({"metadata": {}}));
+    for (condition, has_selector) in [("Ready", true), ("Followed", false)] {
+        pair.api("east").failing = Some((condition, "NoLeader"));
+        assert_eq!(pair.attempt(PROTECT).await.0, Exit::Failure);
+        assert_eq!(selector().is_object(), has_selector, "{condition}");
+        assert!(
+            pair.get("east", &endpoints).is_object(),
+            "clients have no endpoints until {condition} is True"
+        );
+    }
+    pair.api("east").failing = None;
     pair.run(PROTECT).await;
-    assert!(selector().is_null() && pair.get("east", &core("endpoints", "db-leader")).is_null());
+    assert!(selector().is_null() && pair.get("east", &endpoints).is_null());
+}
+
+#[tokio::test]
+async fn unprotect_keeps_a_standby_that_the_fleet_depends_on() {
+    let pair = Pair::new().await;
+    pair.run(PROTECT).await;
+    let report = |is_ahead: bool, stopped: Value| {
+        let members = json!([{"name": "east", "role": "Primary"}, {"name": "west", "role": "Standby", "mayBeAhead": is_ahead}]);
+        pair.api("east").database =
+            Some(json!({"name": "db", "members": members, "commitsStopped": stopped}));
+    };
+    let stopped = json!({"reason": "PrimaryDown", "message": "down", "failoverAt": "2026-01-01T00:00:45Z"});
+    for command in [UNPROTECT, &format!("{UNPROTECT} --export DIR")] {
+        report(true, Value::Null);
+        pair.changes_nothing(Exit::Failure, command, &["west may have acknowledged", "only complete copy"])
+            .await;
+        report(false, stopped.clone());
+        pair.changes_nothing(Exit::Failure, command, &["would cancel the database's failover"]).await;
+    }
+    // Removing the database is one way to end a wait for the standby.
+    report(false, json!({"reason": "WaitingForStandby", "message": "waiting"}));
+    pair.run(UNPROTECT).await;
+}
+
+#[tokio::test]
+async fn the_daemons_probe_type_is_neither_copied_nor_exported() {
+    let pair = Pair::new().await;
+    let fields = json!({"f:spec": {"f:probes": {"f:readiness": {"f:type": {}}}}});
+    let owner =
+        json!({"manager": flagship_database::FIELD_MANAGER, "operation": "Apply", "fieldsV1": fields});
+    let spec = json!({"instances": 3, "probes": {"readiness": {"type": "streaming", "periodSeconds": 2}}});
+    pair.api("east").merge(CLUSTER, &json!({"metadata": {"managedFields": [owner]}, "spec": spec}));
+    pair.run(PROTECT).await;
+    pair.run(&format!("{PROTECT} --export DIR")).await;
+    for cluster in [pair.get("west", CLUSTER), pair.exported("east/default.db.cluster.yaml").remove(0)] {
+        assert_eq!(cluster["spec"]["probes"], json!({"readiness": {"periodSeconds": 2}}));
+    }
+}
+
+#[tokio::test]
+async fn a_load_balancer_with_a_host_name_must_be_internal_or_restricted() {
+    let scheme = |value: &str| json!({"metadata": {"annotations": {"service.beta.kubernetes.io/aws-load-balancer-scheme": value}}});
+    let range = |range: &str| json!({"spec": {"loadBalancerSourceRanges": [range]}});
+    for (settings, is_accepted) in [
+        (json!({}), false),
+        (scheme("internet-facing"), false),
+        (range("0.0.0.0/0"), false),
+        (scheme("internal"), true),
+        (range("10.0.0.0/8"), true),
+    ] {
+        let (pair, ingress) = (Pair::new().await, json!({"hostname": "lb.example"}));
+        pair.api("west").merge(DAEMON_SERVICE, &json!({"status": {"loadBalancer": {"ingress": [ingress]}}}));
+        pair.api("west").merge(DAEMON_SERVICE, &settings);
+        pair.api("west").ingress = Some(ingress);
+        match is_accepted {
+            true => drop(pair.run(PROTECT).await),
+            false => {
+                pair.changes_nothing(Exit::Failure, PROTECT, &["has a host name", "loadBalancerSourceRanges"])
+                    .await
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_generated_service_that_turns_out_public_is_refused() {
+    let pair = Pair::new().await;
+    pair.api("west").ingress = Some(json!({"ip": "192.0.2.1"}));
+    assert_eq!(pair.attempt(PROTECT).await.0, Exit::Failure);
+    for command in [PROTECT, &format!("{PROTECT} --export DIR")] {
+        assert_says(&pair.attempt(command).await.1, &["db-local has a public IP address", "delete it now"]);
+    }
+    assert!(pair.get("west", CLUSTER).is_null());
+    // The user's own Service is their choice.
+    pair.api("west").merge(&core("services", "db-local"), &json!({"metadata": {"annotations": null}}));
+    pair.run(PROTECT).await;
+}
+
+#[tokio::test]
+async fn the_second_cluster_is_exported_only_after_its_secrets_exist() {
+    let (pair, command) = (Pair::new().await, format!("{PROTECT} --export DIR"));
+    let (file, ca) = ("west/default.db.cluster.yaml", core("secrets", "db-ca"));
+    pair.run(&command).await;
+    pair.apply_exported();
+    pair.api("west").objects.remove(&ca).unwrap();
+    assert_says(&pair.run(&command).await, &["including any that Git ignores"]);
+    assert!(!pair.has_exported(file));
+    pair.apply_exported();
+    pair.run(&command).await;
+    assert!(pair.has_exported(file));
+
+    pair.apply_exported();
+    pair.api("west").merge(&ca, &json!({"data": {"ca.key": "b3RoZXI="}}));
+    pair.changes_nothing(Exit::Failure, &command, &["first delete Cluster default/db there"]).await;
+}
+
+#[tokio::test]
+async fn the_last_export_requires_a_standby_in_sync() {
+    let pair = Pair::new().await;
+    pair.run(PROTECT).await;
+    for (reason, is_protected) in
+        [(None, true), (Some("Asynchronous"), true), (Some("NoStandbyInSync"), false)]
+    {
+        pair.api("east").failing = reason.map(|reason| ("DatabaseInSync", reason));
+        let output = pair.run(&format!("{PROTECT} --export DIR")).await;
+        assert_eq!(output.contains("the standbys can take over"), is_protected, "{output}");
+        assert_eq!(output.contains("is not in sync (NoStandbyInSync)"), !is_protected, "{output}");
+    }
+}
+
+#[tokio::test]
+async fn a_first_copy_that_cannot_finish_has_to_be_deleted() {
+    let failed = json!({"status": {"phase": "Cluster is unrecoverable and needs manual intervention"}});
+    for (has_failed, cause) in [(true, "has failed (Cluster is unrecoverable"), (false, "old address")] {
+        let pair = Pair::new().await;
+        pair.api("west").new_cluster = Some(json!({"phase": "Setting up primary"}));
+        for _ in 0..2 {
+            assert_says(&pair.attempt(PROTECT).await.1, &["timed out", "longer --timeout"]);
+        }
+        match has_failed {
+            true => pair.api("west").merge(CLUSTER, &failed),
+            false => pair.api("east").ingress = Some(json!({"ip": "10.0.1.6"})),
+        }
+        for _ in 0..2 {
+            let (exit, output) = pair.attempt(PROTECT).await;
+            assert_says(&output, &[cause, "delete --namespace default clusters.postgresql.cnpg.io db"]);
+            assert!(exit == Exit::Failure && !output.contains("timed out"), "{output}");
+        }
+        assert_says(&pair.run(&format!("{PROTECT} --export DIR")).await, &[cause, "delete it there"]);
+
+        pair.api("west").objects.remove(CLUSTER).unwrap();
+        pair.api("west").new_cluster = None;
+        pair.run(PROTECT).await;
+    }
 }
