@@ -24,6 +24,7 @@ spec:
         dbname: postgres
         sslmode: verify-ca
         connect_timeout: "3"
+        tcp_user_timeout: "5000"
       sslCert: {name: db-replication, key: tls.crt}
       sslKey: {name: db-replication, key: tls.key}
       sslRootCert: {name: db-ca, key: ca.crt}

@@ -23,6 +23,16 @@ require:
 - check: {path: /spec/smartShutdownTimeout, oneOf: [0]}
   remedy: set spec.smartShutdownTimeout to 0, or the restart after a promotion refuses connections for that long
 
+warn:
+# The WAL receiver ignores connect_timeout, so an attempt that goes to the primary's old pod lasts as long as the kernel retries.
+- check:
+    not:
+      path: /spec/externalClusters
+      anyItem: {all: [{path: /name, oneOf: ["${PEER}"]}, {path: /connectionParameters/tcp_user_timeout, oneOf: [null, "0"]}]}
+  remedy: >-
+    add tcp_user_timeout: "5000" to the connectionParameters of ${PEER} in spec.externalClusters, or the standby can take
+    2 min to reconnect after a restart of the primary
+
 role:
   field: /spec/replica/primary
   lead: {spec: {replica: {self: "${MEMBER}", source: "${PEER}", primary: "${MEMBER}"}}}

@@ -141,6 +141,17 @@ fn a_rewind_has_only_the_other_instances_recreated() {
 }
 
 #[test]
+fn a_connection_without_a_timeout_only_warns() {
+    let mut object = cluster();
+    let seen = site().observe(&object, None);
+    assert!(
+        seen.fit && !seen.lacks_recommended && site().warnings(&object, None)[0].contains("tcp_user_timeout")
+    );
+    object["spec"]["externalClusters"][1]["connectionParameters"]["tcp_user_timeout"] = json!("3000");
+    assert_eq!(site().warnings(&object, None), [""; 0]);
+}
+
+#[test]
 fn a_primarys_timeline_is_that_of_its_current_wal_file() {
     let answer = json!({"isPrimary": true, "currentLsn": "0/9", "currentWAL": "0000000A0000000000000001", "timeLineID": 9});
     assert_eq!(site().observe(&cluster(), Some(&answer)).log, Some(LogPosition::new(10, 9)));

@@ -17,7 +17,7 @@ const IN_PAYLOAD: &str = "{apiVersion: postgresql.cnpg.io/v1, kind: Cluster, met
 pub(crate) type Change = fn(&mut Api, &mut Api);
 
 fn cluster(member: &str, peer: &str) -> Value {
-    let connection = json!({"user": "streaming_replica", "application_name": format!("{member}-db-0")});
+    let connection = json!({"user": "streaming_replica", "tcp_user_timeout": "5000", "application_name": format!("{member}-db-0")});
     json!({
         "apiVersion": "postgresql.cnpg.io/v1", "kind": "Cluster",
         "metadata": {"name": "db", "namespace": "default", "uid": member, "resourceVersion": "7", "labels": {"a": "b"}},

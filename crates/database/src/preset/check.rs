@@ -47,7 +47,7 @@ impl Pointer {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(untagged, deny_unknown_fields, rename_all_fields = "camelCase")]
 #[serde(
-    expecting = "a check must have all, any or not, or a path (a JSON Pointer) with one of oneOf, contains, atLeast and minVersion"
+    expecting = "a check must have all, any or not, or a path (a JSON Pointer) with one of oneOf, contains, anyItem, atLeast and minVersion"
 )]
 pub(super) enum Check {
     All { all: Vec<Check> },
@@ -55,6 +55,7 @@ pub(super) enum Check {
     Not { not: Box<Check> },
     OneOf { path: Pointer, one_of: Vec<Value> },
     Contains { path: Pointer, contains: Value },
+    AnyItem { path: Pointer, any_item: Box<Check> },
     AtLeast { path: Pointer, at_least: i64 },
     MinVersion { path: Pointer, min_version: String },
 }
@@ -67,6 +68,9 @@ impl Check {
             Self::Not { not } => !not.holds(document),
             Self::OneOf { path, one_of } => one_of.contains(path.get(document)),
             Self::Contains { path, contains: part } => contains(path.get(document), part),
+            Self::AnyItem { path, any_item } => {
+                path.get(document).as_array().into_iter().flatten().any(|item| any_item.holds(item))
+            }
             Self::AtLeast { path, at_least } => path.get(document).as_i64() >= Some(*at_least),
             Self::MinVersion { path, min_version } => {
                 path.text(document).map(version) >= Some(version(min_version))

@@ -42,7 +42,7 @@ impl Site {
 
     /// What the user should change, although nothing is refused. `answer` is the probe's.
     pub fn warnings(&self, object: &Value, answer: Option<&Value>) -> Vec<String> {
-        let mut all = self.recommended(object);
+        let mut all = [self.recommended(object), self.unmet(&self.schema.warn, object)].concat();
         all.extend(answer.into_iter().flat_map(|answer| self.unmet(&self.schema.probe.recommend, answer)));
         let has_replicas = self.replica_flushed(object, &Value::Null).is_some();
         let exclusion = self.exclusion().filter(|_| has_replicas);

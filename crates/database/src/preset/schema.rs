@@ -17,6 +17,8 @@ pub(super) struct Schema {
     pub pods: Labels,
     #[serde(default)]
     pub require: Vec<Requirement>,
+    #[serde(default)]
+    pub warn: Vec<Requirement>,
     pub role: Role,
     pub token: Option<Token>,
     pub status: Status,

@@ -62,7 +62,7 @@ pub(super) fn replication(cluster: &Value, [own, peer]: [Endpoint<'_>; 2]) -> Va
     let login = json!({
         "connectionParameters": {
             "user": "streaming_replica", "application_name": application_name(own.member, name), "dbname": "postgres",
-            "sslmode": "verify-ca", "connect_timeout": "3",
+            "sslmode": "verify-ca", "connect_timeout": "3", "tcp_user_timeout": "5000",
         },
         "sslCert": {"name": client, "key": "tls.crt"},
         "sslKey": {"name": client, "key": "tls.key"},
