@@ -54,7 +54,12 @@ status:
   # These change before another instance takes over.
   instance: [/status/targetPrimary, /status/targetPrimaryTimestamp]
   unready: {path: /status/readyInstances, oneOf: [null, 0]}
-  archiveFailing: {path: /status/conditions, contains: [{type: ContinuousArchiving, status: "False"}]}
+  # The condition is also False for a while after a change of role, even without an archive.
+  archiveFailing:
+    all:
+    - {path: /status/conditions, contains: [{type: ContinuousArchiving, status: "False"}]}
+    - not: {path: /status/conditions, contains: [{message: "switchover in progress, refusing archiving"}]}
+    - not: {all: [{path: /spec/backup/barmanObjectStore, oneOf: [null]}, {path: /spec/plugins, oneOf: [null, []]}]}
 
 # A standby with a lower value than the primary stops its replay.
 limits:

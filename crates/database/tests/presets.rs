@@ -152,6 +152,20 @@ fn a_connection_without_a_timeout_only_warns() {
 }
 
 #[test]
+fn only_an_archive_that_exists_can_fail() {
+    let archiving = with(&cluster(), &json!({"spec": {"plugins": [{"name": "barman"}]}}));
+    for (object, message, is_failing) in [
+        (&archiving, "exit status 1", true),
+        (&archiving, "switchover in progress, refusing archiving", false),
+        (&cluster(), "exit status 1", false),
+    ] {
+        let condition = json!({"type": "ContinuousArchiving", "status": "False", "message": message});
+        let object = with(object, &json!({"status": {"conditions": [condition]}}));
+        assert_eq!(site().observe(&object, None).archive_failing, is_failing, "{object}");
+    }
+}
+
+#[test]
 fn a_primarys_timeline_is_that_of_its_current_wal_file() {
     let answer = json!({"isPrimary": true, "currentLsn": "0/9", "currentWAL": "0000000A0000000000000001", "timeLineID": 9});
     assert_eq!(site().observe(&cluster(), Some(&answer)).log, Some(LogPosition::new(10, 9)));
