@@ -12,6 +12,8 @@ use super::timeline::{Step, now};
 use crate::pods::Pod;
 
 const IN_SYNC_SECONDS: f64 = 30.0;
+/// Restarts with less than 10 s of commits between them are a crash loop.
+const UPTIME_SECONDS: f64 = 12.0;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
@@ -30,6 +32,7 @@ pub(super) async fn run(
 ) -> Result<String> {
     let start = settle(fleet).await?;
     let (primary, timeline) = (start.primary, &start.primary.timeline);
+    eventually(async || commits::check_since(primary, start.time + UPTIME_SECONDS).await).await?;
     match restart {
         Restart::Primary => {
             let pod = primary.primary_instance().await?;
