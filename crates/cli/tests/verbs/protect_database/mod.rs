@@ -347,8 +347,12 @@ async fn a_load_balancer_with_a_host_name_must_be_internal_or_restricted() {
         match is_accepted {
             true => drop(pair.run(PROTECT).await),
             false => {
-                pair.changes_nothing(Exit::Failure, PROTECT, &["has a host name", "loadBalancerSourceRanges"])
-                    .await
+                pair.changes_nothing(
+                    Exit::Failure,
+                    PROTECT,
+                    &["has a host name", "loadBalancerSourceRanges"],
+                )
+                .await;
             }
         }
     }
