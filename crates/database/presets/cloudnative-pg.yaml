@@ -24,6 +24,8 @@ require:
   remedy: set spec.smartShutdownTimeout to 0, or the restart after a promotion refuses connections for that long
 
 warn:
+- check: {not: {path: /metadata/annotations/cnpg.io~1hibernation, oneOf: ["on"]}}
+  remedy: it is hibernated. To start it, remove its annotation cnpg.io/hibernation
 # The WAL receiver ignores connect_timeout, so an attempt that goes to the primary's old pod lasts as long as the kernel retries.
 - check:
     not:

@@ -128,6 +128,16 @@ fn a_silent_primary_without_a_ready_instance_is_down_even_without_a_standby() {
 }
 
 #[test]
+fn a_standby_that_restarts_while_the_primary_is_down_still_takes_over() {
+    let mut leader = Leader::new();
+    (leader.seen.probe, leader.seen.log, leader.seen.unready) = (Probe::Unknown, None, true);
+    for (role, hands_over) in [(DatabaseRole::Unknown, false), (DatabaseRole::Standby, true)] {
+        leader.view.peer.as_mut().unwrap().1.role = role;
+        assert_eq!((leader.run(25), leader.report().hands_over), (None, hands_over));
+    }
+}
+
+#[test]
 fn a_restart_is_no_rollback_because_the_standby_reports_an_outdated_timeline() {
     let mut leader = Leader::new();
     leader.seen.log = Some(LogPosition::new(2, 100));
@@ -223,7 +233,7 @@ fn after_a_local_failover_the_standby_stays_in_the_set_until_it_is_compared() {
         |leader| leader.view.peer = None,
         |leader| (leader.seen.probe, leader.seen.log) = (Probe::Unreadable, None),
         |leader| {
-            leader.view.peer.as_mut().unwrap().1 = DatabaseReport::new(3, 4, DatabaseRole::Unknown, false)
+            leader.view.peer.as_mut().unwrap().1 = DatabaseReport::new(3, 4, DatabaseRole::Unknown, false);
         },
     ];
     for (index, change) in changes.into_iter().enumerate() {
@@ -250,6 +260,8 @@ fn a_leader_whose_object_was_deleted_hands_over_only_to_a_standby_in_the_set() {
         leader.seen = Observation::default();
         leader.seen.probe = Probe::Missing;
         assert_eq!((leader.run(14), leader.report().hands_over), (None, false));
+        let left = leader.coordinator.stopped().and_then(|stopped| stopped.failover_in);
+        assert_eq!(left, is_in_set.then_some(Duration::from_secs(2)));
         assert_eq!((leader.run(4), leader.report().hands_over), (None, is_in_set));
     }
 }

@@ -2,12 +2,13 @@
 
 use flagship_database::internal::Cause;
 use flagship_k8s_api::internal::{CommitsStoppedStatus, DatabaseMemberStatus, DatabaseStatus};
-use flagship_k8s_api::{ConditionType, Durability, WarningStatus};
+use flagship_k8s_api::{ConditionType, Durability, RemedyStatus, WarningStatus};
 use flagship_types::{DatabaseRole, MoveObstacle, Role};
 
 use crate::api::lists::clauses;
 use crate::api::status_writer::Condition;
 use crate::conditions::view::View;
+use crate::payload::database::stopped::move_by_hand;
 
 const MAX_PROBLEMS: usize = 3;
 const ASYNCHRONOUS: &str = "Asynchronous";
@@ -53,7 +54,16 @@ pub(crate) fn in_sync(view: &View<'_>) -> Option<Condition> {
             ("NoStandbyInSync", format!("no running standby is in sync, so there is no automatic failover{commits}: {}", roles(status)))
         }
     };
-    Some(Condition::new(which, false, reason, message))
+    let mut condition = Condition::new(which, false, reason, message);
+    condition.remedy = remedy(status);
+    Some(condition)
+}
+
+/// The CLI shows a command as one only if the status declares it.
+fn remedy(status: &DatabaseStatus) -> Option<RemedyStatus> {
+    let advice = move_by_hand(&status.members.get(1)?.name);
+    let is_advised = stopped(status)?.message.ends_with(&advice.to_string());
+    is_advised.then(|| RemedyStatus::new("CommitsStopped", &advice.description, &advice.command))
 }
 
 /// A promotion is part of every move, and has other reasons.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flagship_types::{DatabaseDuty, DatabaseView, Instant};
 
+use super::promotion::UNPROMOTED_TIMEOUT;
 use super::timer::Timer;
 use super::{Coordinator, has_standby, peer_report, waits_for_standby};
 use crate::observation::{Observation, Probe};
@@ -143,6 +144,10 @@ impl Coordinator {
                 Cause::PrimaryBehind => self.continuity.is_behind().then_some(Duration::ZERO),
                 cause => cause.is_local().then(|| (timeout + extra).saturating_sub(state.downtime)),
             });
+        let failover_in = failover_in.map(|left| match seen.probe {
+            Probe::Missing => left.min(UNPROMOTED_TIMEOUT.saturating_sub(lasted)),
+            _ => left,
+        });
         state.stopped = cause.map(|cause| Stopped { cause, lasted, failover_in });
         let is_due = failover_in.is_some_and(|left| left.is_zero());
         self.outage.hands_over = is_due || (has_successor && self.is_unpromoted());

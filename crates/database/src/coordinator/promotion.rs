@@ -12,7 +12,7 @@ use crate::observation::{Observation, Probe, Settings};
 use crate::planted::PlantedBug;
 
 /// How long a leader that cannot begin its promotion keeps the lead from a member that could serve.
-const UNPROMOTED_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const UNPROMOTED_TIMEOUT: Duration = Duration::from_secs(15);
 /// A copy that was in sync waits this long for the end of the old primary's log, which only saves that one a rewind.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long after a promotion the need for a restart may take to show.

@@ -46,7 +46,7 @@ impl Coordinator {
             }
             Probe::Primary(None) | Probe::Unreadable => true,
             // The primary may be running behind a blocked probe, and the standby is not.
-            Probe::Unknown => {
+            Probe::Unknown if !seen.unready => {
                 view.peer.as_ref().is_none_or(|(_, peer)| peer.id != 0 && peer.role != DatabaseRole::Standby)
             }
             // If it is the primary that fails, the standby is needed in the set.

@@ -33,7 +33,14 @@ pub(in crate::protect) fn refuse_if_standby_is_needed(
     members: &[(Member, State)],
 ) -> Result<(), Stop> {
     let mut leaders = members.iter().map(|(_, state)| state).filter(|state| state.status.leading);
-    if leaders.any(|state| state.json["status"]["database"]["commitsStopped"]["failoverAt"].is_string()) {
+    let is_needed = |state: &State| {
+        let database = &state.json["status"]["database"];
+        let stopped = &database["commitsStopped"];
+        // A pause or a timeout of 0s leaves the failover to a person.
+        let is_down = stopped["reason"] == "PrimaryDown" || stopped["reason"] == "PrimaryBehind";
+        stopped["failoverAt"].is_string() || (is_down && database["members"][1]["inSync"] == true)
+    };
+    if leaders.any(is_needed) {
         return Err(Stop::failure(
             "unprotecting now would cancel the database's failover: run this command again when commits have resumed",
         ));

@@ -297,7 +297,7 @@ async fn unprotect_keeps_a_standby_that_the_fleet_depends_on() {
     let pair = Pair::new().await;
     pair.run(PROTECT).await;
     let report = |is_ahead: bool, stopped: Value| {
-        let members = json!([{"name": "east", "role": "Primary"}, {"name": "west", "role": "Standby", "mayBeAhead": is_ahead}]);
+        let members = json!([{"name": "east", "role": "Primary"}, {"name": "west", "role": "Standby", "inSync": !is_ahead, "mayBeAhead": is_ahead}]);
         pair.api("east").database =
             Some(json!({"name": "db", "members": members, "commitsStopped": stopped}));
     };
@@ -306,8 +306,10 @@ async fn unprotect_keeps_a_standby_that_the_fleet_depends_on() {
         report(true, Value::Null);
         pair.changes_nothing(Exit::Failure, command, &["west may have acknowledged", "only complete copy"])
             .await;
-        report(false, stopped.clone());
-        pair.changes_nothing(Exit::Failure, command, &["would cancel the database's failover"]).await;
+        for stopped in [stopped.clone(), json!({"reason": "PrimaryDown", "message": "paused"})] {
+            report(false, stopped);
+            pair.changes_nothing(Exit::Failure, command, &["would cancel the database's failover"]).await;
+        }
     }
     // Removing the database is one way to end a wait for the standby.
     report(false, json!({"reason": "WaitingForStandby", "message": "waiting"}));

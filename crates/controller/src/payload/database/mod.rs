@@ -5,5 +5,5 @@ pub(crate) mod object;
 mod observer;
 pub(crate) mod report;
 mod rewind;
-mod stopped;
+pub(crate) mod stopped;
 pub(crate) mod task;

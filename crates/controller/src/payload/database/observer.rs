@@ -162,8 +162,7 @@ impl Observer {
             );
         }
         self.problems.extend(
-            probe_problem(seen.probe, answer.map(|(code, _)| code))
-                .map(|problem| format!("{title}: {problem}")),
+            probe_problem(&seen, answer.map(|(code, _)| code)).map(|problem| format!("{title}: {problem}")),
         );
         seen.writable = self.tried.is_some();
         seen
@@ -188,12 +187,13 @@ impl Observer {
     }
 }
 
-fn probe_problem(probe: Probe, code: Option<u16>) -> Option<&'static str> {
-    match (probe, code) {
+fn probe_problem(seen: &Observation, code: Option<u16>) -> Option<&'static str> {
+    match (seen.probe, code) {
         (Probe::Unreadable, Some(200)) => Some(
             "the probe's answer was not understood: check that the preset supports this version of the operator",
         ),
         (Probe::Unreadable, _) => Some("the probe was refused: check the permission to get pods/proxy"),
+        (Probe::Unknown, _) if seen.unready => Some("no instance is ready: check its pods"),
         (Probe::Unknown, _) => Some(
             "the probe gets no answer: check its pod, and that NetworkPolicies let the API server reach it",
         ),

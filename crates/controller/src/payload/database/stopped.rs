@@ -8,6 +8,7 @@ use flagship_types::DatabaseView;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use crate::api::commands::Advice;
 use crate::api::reasons;
 
 /// The time of the failover is rewritten only if it moves by more seconds than this.
@@ -22,6 +23,11 @@ pub(super) struct Situation<'a> {
     pub status: &'a DatabaseStatus,
     pub is_suspended: bool,
     pub has_timeout: bool,
+}
+
+/// How a message ends if only a person starts the failover.
+pub(crate) fn move_by_hand(other: &str) -> Advice {
+    Advice::new("To move now", format!("flagship switchover --to {other}"))
 }
 
 impl Situation<'_> {
@@ -88,7 +94,7 @@ impl Situation<'_> {
     /// Why no failover is scheduled.
     fn blocker(&self, stopped: Stopped) -> Option<String> {
         let has_standby = self.view.in_sync.as_ref().is_some_and(|set| set.copies().count() > 1);
-        let by_hand = format!("To move now: flagship switchover --to {}", self.other());
+        let by_hand = move_by_hand(self.other());
         Some(match stopped.failover_in {
             _ if !has_standby => "no standby is in sync, so there is no automatic failover".into(),
             _ if self.is_suspended => "there is no failover while spec.suspend is set".into(),
